@@ -109,8 +109,8 @@ crds: setup ## Regenerate deploy/crds
 	$(BIN)/python tools/crd.py > deploy/crds/deviceprofiles.springtide.io.yaml
 
 .PHONY: pages
-pages: setup ## Regenerate the command reference and the requirements page
-	$(BIN)/python tools/command_pages.py
+pages: setup ## Regenerate the index, the CLI, configuration and metrics references and the requirements page
+	$(BIN)/python -m tools.pages
 	$(BIN)/python tools/requirements.py
 
 .PHONY: kubectl

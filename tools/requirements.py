@@ -1,4 +1,4 @@
-"""Generate docs/replicas-requirements.md, which maps requirements to tests.
+"""Generate docs/development/replicas-requirements.md, which maps requirements to tests.
 
 A test declares `Covers R-12 in part, R-46, M-15.` in its docstring. One claim without "in part"
 covers a requirement fully. Cases are also recognized by `"P-3 description":` or `id="P-3"` in a
@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parent.parent
-PAGE: Final = Path("docs/replicas-requirements.md")
+PAGE: Final = Path("docs/development/replicas-requirements.md")
 NOT_YET: Final = "not yet"
 REAL: Final = "e2e"
 """The folder of tests on real processes."""
@@ -96,12 +96,12 @@ ROWS: Final = {
     "H": ("arithmetic of the HPA", 17), "K": ("workloads", 7), "X": ("executors", 6),
     "Z": ("Prometheus responses", 14), "F": ("faults", 28),
 }  # fmt: skip
-HEAD: Final = """# Requirements on stateful replicas, and their tests
+HEAD: Final = """# Replica requirements and their tests
 
 <!-- made by tools/requirements.py: run `make pages` -->
 
 "In part" means that the tests cover only part of the requirement, and "not yet" that none covers it.
-The replica calculation is described in [replicas.md](replicas.md).
+The replica calculation is described in [Stateful replicas](../concepts/replicas.md).
 
 | requirement | description | tests |
 | --- | --- | --- |

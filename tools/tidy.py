@@ -15,19 +15,19 @@ from pathlib import Path
 
 import msgspec
 
-REASONS = Path("docs/reasons.md")
-DEPENDENCIES = Path("docs/dependencies.md")
+REASONS = Path("docs/reference/reasons.md")
+DEPENDENCIES = Path("docs/development/dependencies.md")
 SCHEMAS = Path("docs/schema")
 SCHEMA = SCHEMAS / "plan.v1alpha1.json"
 SCHEMA_TOOL = Path("tools/schema.py")
 DEFINITION = Path("deploy/crds/deviceprofiles.springtide.io.yaml")
 DEFINITION_TOOL = Path("tools/crd.py")
-PAGES_TOOLS = (Path("tools/command_pages.py"), Path("tools/requirements.py"))
+PAGES_TOOLS = (Path("tools/pages/__main__.py"), Path("tools/requirements.py"))
 RUN_LOCK = Path("requirements/run.txt")
 DEV_LOCK = Path("requirements/dev.txt")
 
-SOURCE_ROOTS = ("src", "tests", "tools", "bench", "docs", "deploy", "changes", ".ci")
-SOURCE_FILES = ("Makefile", "README.md", "CONTRIBUTING.md", "pyproject.toml")
+SOURCE_ROOTS = ("src", "tests", "tools", "bench", "docs", "deploy", ".ci")
+SOURCE_FILES = ("Makefile", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "pyproject.toml")
 SOURCE_SUFFIXES = frozenset({"", ".md", ".py", ".sh", ".toml", ".yaml", ".yml"})
 CODE_SUFFIXES = SOURCE_SUFFIXES - {".md"}
 
@@ -36,7 +36,6 @@ MACHINE_PATH = re.compile(r"(?<![\w.}>/-])/(?:[w]ork|[r]oot|[t]mp|[h]ome/\w+)/")
 UNFINISHED = re.compile(r"\b(?:[T]ODO|[F]IXME|[X]XX|[H]ACK)\b")
 ISSUE = re.compile(r"#\d+")
 ADDRESS = re.compile(r"\b\w+://")
-FRAGMENT = re.compile(r"\d+\.(?:added|changed|fixed|removed)\.md")
 PACKAGE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
 
@@ -64,7 +63,7 @@ def tidy(root: Path) -> list[Finding]:
 
 
 def undocumented_reasons(root: Path) -> Iterator[Finding]:
-    """Every member of a reason enum has its name in code font in docs/reasons.md."""
+    """Every member of a reason enum has its name in code font in docs/reference/reasons.md."""
     text = read(root / REASONS)
     for path in sorted((root / "src").rglob("*.py")):
         for line, reason in reasons_in(path):
@@ -110,7 +109,7 @@ def incomplete_locks(root: Path) -> Iterator[Finding]:
 
 
 def unexplained_dependencies(root: Path) -> Iterator[Finding]:
-    """Every direct dependency is explained in docs/dependencies.md."""
+    """Every direct dependency is explained in docs/development/dependencies.md."""
     runtime, development = declared(root)
     explained = {word.lower() for word in PACKAGE.findall(read(root / DEPENDENCIES))}
     for name in sorted((runtime | development) - explained):
@@ -134,18 +133,6 @@ def unfinished_work(root: Path) -> Iterator[Finding]:
             if (hit := UNFINISHED.search(text)) and not ISSUE.search(text):
                 sentence = f"{hit[0]} has no issue number: add one, as in #12, or do it now."
                 yield make_finding(root, path, line, sentence)
-
-
-def misnamed_fragments(root: Path) -> Iterator[Finding]:
-    """A changelog fragment is named after its issue and change type."""
-    for path in sorted((root / "changes").glob("*")):
-        if not FRAGMENT.fullmatch(path.name):
-            sentence = "A fragment is named <issue>.<added|changed|fixed|removed>.md: rename it."
-            yield make_finding(root, path, 1, sentence)
-        elif not read(path).strip():
-            yield make_finding(
-                root, path, 1, "The fragment is empty: say what changed for the user."
-            )
 
 
 def stale_schema(root: Path) -> Iterator[Finding]:
@@ -190,7 +177,7 @@ def stale_pages(root: Path) -> Iterator[Finding]:
 
 def stale_by(root: Path, tool: Path) -> Iterator[Finding]:
     """Yield the findings of one page generator."""
-    command = [sys.executable, str(tool), "--check"]
+    command = [sys.executable, "-m", ".".join(tool.with_suffix("").parts), "--check"]
     checked = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     for line in checked.stdout.splitlines():
         page, _, sentence = line.partition("\t")
@@ -207,7 +194,6 @@ RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
     unexplained_dependencies,
     machine_paths,
     unfinished_work,
-    misnamed_fragments,
     stale_schema,
     stale_definition,
     stale_pages,

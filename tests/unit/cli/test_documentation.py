@@ -4,7 +4,6 @@ import json
 import re
 from pathlib import Path
 
-import click
 import pytest
 
 from springtide.apps.why.report import State
@@ -29,14 +28,6 @@ COMMANDS = {
 PAGES = {name: (ROOT / "docs" / f"{name}.md").read_text(encoding="utf-8") for name in COMMANDS}
 PAGE = PAGES["plan"]
 
-OPTIONS = [
-    (page, name)
-    for page, command in COMMANDS.items()
-    for parameter in command.params
-    if isinstance(parameter, click.Option)
-    for name in parameter.opts
-]
-
 
 def fields(command: str) -> list[str]:
     """Return the names of all fields in the answer of a command."""
@@ -46,11 +37,6 @@ def fields(command: str) -> list[str]:
 
 
 FIELDS = [(command, field) for command in COMMANDS for field in fields(command)]
-
-
-@pytest.mark.parametrize(("command", "option"), OPTIONS)
-def test_every_option_is_documented(command: str, option: str) -> None:
-    assert re.search(rf"`{option}[` ]", PAGES[command])
 
 
 @pytest.mark.parametrize("name", POLICIES)

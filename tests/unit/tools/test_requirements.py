@@ -55,7 +55,7 @@ def root(tmp_path: Path) -> Path:
     folder = tmp_path / "tests/unit/engine/replicas"
     folder.mkdir(parents=True)
     (folder / "test_a.py").write_text(TEST, "utf-8")
-    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/development").mkdir(parents=True)
     return tmp_path
 
 
@@ -96,7 +96,7 @@ def test_examples_of_the_tools_are_no_claims(root: Path) -> None:
 
 def test_a_page_that_is_made_is_not_stale(root: Path) -> None:
     before = list(find_problems(root))
-    (root / "docs/replicas-requirements.md").write_text(page(root), "utf-8")
+    (root / "docs/development/replicas-requirements.md").write_text(page(root), "utf-8")
 
     assert before == [STALE]
     assert list(find_problems(root)) == []

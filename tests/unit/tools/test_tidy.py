@@ -34,12 +34,16 @@ def test_a_reason_without_documentation_is_found_at_its_line(tmp_path: Path) -> 
     findings = tidy(tmp_path)
 
     assert places(findings) == [("src/springtide/refusal.py", 5)]
-    assert "CardInsufficientMemory is not in docs/reasons.md" in findings[0].sentence
+    assert "CardInsufficientMemory is not in docs/reference/reasons.md" in findings[0].sentence
 
 
 def test_a_documented_reason_is_tidy(tmp_path: Path) -> None:
     write(tmp_path, "src/springtide/refusal.py", REASON)
-    write(tmp_path, "docs/reasons.md", "| `CardInsufficientMemory` | too little memory is free |\n")
+    write(
+        tmp_path,
+        "docs/reference/reasons.md",
+        "| `CardInsufficientMemory` | too little memory is free |\n",
+    )
 
     findings = tidy(tmp_path)
 
@@ -48,7 +52,7 @@ def test_a_documented_reason_is_tidy(tmp_path: Path) -> None:
 
 def test_a_longer_reason_does_not_document_a_shorter_one(tmp_path: Path) -> None:
     write(tmp_path, "src/springtide/refusal.py", REASON)
-    write(tmp_path, "docs/reasons.md", "`CardInsufficientMemoryBandwidth`\n")
+    write(tmp_path, "docs/reference/reasons.md", "`CardInsufficientMemoryBandwidth`\n")
 
     findings = tidy(tmp_path)
 
@@ -73,7 +77,7 @@ def test_an_address_in_a_lock_is_found(tmp_path: Path) -> None:
 
 def test_a_dependency_that_no_lock_holds_is_found_in_each_lock(tmp_path: Path) -> None:
     write(tmp_path, "pyproject.toml", PROJECT)
-    write(tmp_path, "docs/dependencies.md", "msgspec and pytest\n")
+    write(tmp_path, "docs/development/dependencies.md", "msgspec and pytest\n")
     write(tmp_path, "requirements/run.txt", "")
     write(tmp_path, "requirements/dev.txt", "pytest==9.0.0\n")
 
@@ -87,14 +91,14 @@ def test_a_dependency_that_no_lock_holds_is_found_in_each_lock(tmp_path: Path) -
 
 def test_a_dependency_without_a_reason_is_found(tmp_path: Path) -> None:
     write(tmp_path, "pyproject.toml", PROJECT)
-    write(tmp_path, "docs/dependencies.md", "| msgspec | records |\n")
+    write(tmp_path, "docs/development/dependencies.md", "| msgspec | records |\n")
     write(tmp_path, "requirements/run.txt", "msgspec==0.23.0\n")
     write(tmp_path, "requirements/dev.txt", "msgspec==0.23.0\npytest==9.0.0\n")
 
     findings = tidy(tmp_path)
 
     assert places(findings) == [("pyproject.toml", 1)]
-    assert findings[0].sentence.startswith("pytest is not in docs/dependencies.md")
+    assert findings[0].sentence.startswith("pytest is not in docs/development/dependencies.md")
 
 
 @pytest.mark.parametrize("name", ["src/a.py", "docs/a.md", "Makefile", ".ci/run"])
@@ -139,25 +143,6 @@ def test_documents_may_speak_about_such_notes(tmp_path: Path) -> None:
     assert findings == []
 
 
-@pytest.mark.parametrize("name", ["3.feature.md", "added.md", "x.added.md", "3.added.txt"])
-def test_a_misnamed_fragment_is_found(tmp_path: Path, name: str) -> None:
-    write(tmp_path, f"changes/{name}", "Something changed.\n")
-
-    findings = tidy(tmp_path)
-
-    assert places(findings) == [(f"changes/{name}", 1)]
-
-
-def test_an_empty_fragment_is_found(tmp_path: Path) -> None:
-    write(tmp_path, "changes/3.added.md", "\n")
-
-    findings = tidy(tmp_path)
-
-    assert [finding.sentence for finding in findings] == [
-        "The fragment is empty: say what changed for the user."
-    ]
-
-
 def test_a_schema_that_differs_from_the_tool_is_found(tmp_path: Path) -> None:
     write(tmp_path, "tools/schema.py", "print('{}')\n")
     write(tmp_path, "docs/schema/plan.v1alpha1.json", "[]\n")
@@ -188,7 +173,7 @@ def test_a_schema_tool_that_fails_is_found_with_its_last_words(tmp_path: Path) -
 
 def test_pages_that_their_tool_finds_stale_are_found(tmp_path: Path) -> None:
     complaint = "docs/plan.md\\tThe section for plan options is out of date."
-    write(tmp_path, "tools/command_pages.py", f"print('{complaint}')\nraise SystemExit(1)\n")
+    write(tmp_path, "tools/pages/__main__.py", f"print('{complaint}')\nraise SystemExit(1)\n")
 
     findings = tidy(tmp_path)
 
@@ -198,12 +183,12 @@ def test_pages_that_their_tool_finds_stale_are_found(tmp_path: Path) -> None:
 
 
 def test_a_tool_of_pages_that_fails_is_found_with_its_last_words(tmp_path: Path) -> None:
-    write(tmp_path, "tools/command_pages.py", "raise SystemExit('no such command')\n")
+    write(tmp_path, "tools/pages/__main__.py", "raise SystemExit('no such command')\n")
 
     findings = tidy(tmp_path)
 
     assert [str(finding) for finding in findings] == [
-        "tools/command_pages.py:1: The pages cannot be checked: no such command."
+        "tools/pages/__main__.py:1: The pages cannot be checked: no such command."
     ]
 
 

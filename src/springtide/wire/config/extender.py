@@ -32,45 +32,52 @@ class TlsEntry(
     """The serving certificate and the CA bundle for client certificates."""
 
     cert_file: str = ""
+    """PEM certificate."""
     key_file: str = ""
+    """PEM private key."""
     client_ca_file: str = ""
+    """CA bundle for verifying clients."""
 
 
 class AccessEntry(Strict, frozen=True, kw_only=True):
-    """Which clients may call which endpoints. The other fields require `mode: restricted`."""
-
     mode: Literal["open", "restricted"] = "open"
+    """`restricted` authenticates clients and enables the other `access` fields."""
     webhook_client_certificate: bool = False
+    """Require a client certificate on `/webhook`."""
     why_enabled: bool = True
+    """Serve `/v1/why`."""
     why_identities: tuple[str, ...] = ()
+    """Users whose tokens may call `/v1/why`."""
 
 
 class LeaderElectionEntry(Strict, frozen=True, kw_only=True):
     """The election Lease: that of the co-located kube-scheduler, or the extender's `own`."""
 
     enabled: bool = False
+    """Schedule only while leading."""
     own: bool = False
+    """Hold a separate Lease instead of following kube-scheduler's."""
     namespace: str = ""
+    """Namespace of the Lease."""
     name: str = ""
+    """Name of the Lease."""
 
 
 class DeviceProfilesEntry(Strict, frozen=True, kw_only=True):
-    """Whether the leader validates nodes against their device profiles."""
-
     enabled: bool = False
+    """Run the DeviceProfile controller."""
 
 
 class PreemptionEntry(Strict, frozen=True, kw_only=True):
-    """Whether the extender evicts lower-priority pods to free devices."""
-
     evict: bool = False
+    """Evict lower-priority pods to free devices."""
 
 
 class LimitsEntry(Strict, frozen=True, kw_only=True):
-    """Limits on body size and concurrent requests."""
-
     body_mib: int = 128
+    """Maximum size of a request body."""
     requests: int = 64
+    """Maximum concurrent API server requests."""
 
 
 class ExtenderDocument(Strict, frozen=True, kw_only=True):
@@ -80,31 +87,51 @@ class ExtenderDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ExtenderConfiguration"] = KIND
     metadata: dict[str, object] = {}
     bind_address: str = "127.0.0.1:8080"
+    """Listen address."""
     metrics_bind_address: str = ":9395"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     tls: TlsEntry = TlsEntry()
     access: AccessEntry = AccessEntry()
     enable_ascend: bool | None = None
+    """Schedule Ascend devices. Default: true."""
     legacy_metrics: bool = False
+    """Also export the metric names used before HAMi 2.9."""
     scheduler_name: str = ""
+    """The `schedulerName` that the webhook sets on device pods."""
     force_overwrite_default_scheduler: bool = True
+    """Also rewrite pods that name `default-scheduler`."""
     node_scheduler_policy: str = "binpack"
+    """Default node policy."""
     gpu_scheduler_policy: str = "spread"
+    """Default device policy."""
     node_choice: Literal["extender", "scheduler"] = BY_EXTENDER
+    """The component that selects the node."""
     node_selector: dict[str, str] = {}
+    """Manage only nodes with these labels."""
     node_lock_timeout: str = "5m"
+    """Lifetime of a node lock."""
     node_lock_retry_timeout: str = "28s"
+    """How long a pod of a pod group waits for a node lock."""
     bind_wait_timeout: str = "28s"
+    """How long other pods wait. Keep it below kube-scheduler's `httpTimeout`."""
     reservation_timeout: str = "10m"
+    """Lifetime of an unbound reservation."""
     reservation_written_at: Literal["bind", "filter"] = "bind"
+    """When to annotate the pod. Use `filter` if there is no `bindVerb`."""
     request_timeout: str = "10s"
+    """Timeout of API server requests."""
     shutdown_delay: str = "5s"
+    """How long to keep serving after SIGTERM."""
     leader_election: LeaderElectionEntry = LeaderElectionEntry()
     limits: LimitsEntry = LimitsEntry()
     device_profiles: DeviceProfilesEntry = DeviceProfilesEntry()
     preemption: PreemptionEntry = PreemptionEntry()
     device_config: dict[str, object] | None = None
+    """HAMi's device configuration. Default: that of HAMi's chart."""
     device_config_file: str = ""
+    """File to read instead of `deviceConfig`."""
     simulation: SimulationEntry | None = None
+    """Enables the simulation service."""
 
 
 class ExtenderTimeouts(msgspec.Struct, frozen=True, kw_only=True):

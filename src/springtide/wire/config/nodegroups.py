@@ -39,44 +39,68 @@ class _Strict(
 
 class TaintEntry(_Strict, frozen=True, kw_only=True):
     key: str
+    """Taint key."""
     value: str = ""
+    """Taint value."""
     effect: _Effect
+    """Taint effect."""
 
 
 class TemplateEntry(_Strict, frozen=True, kw_only=True):
     """The template of a new node."""
 
     labels: dict[str, str] = {}
+    """Node labels."""
     annotations: dict[str, str] = {}
+    """Node annotations."""
     taints: tuple[TaintEntry, ...] = ()
     capacity: _Quantities = {}
+    """Default: `allocatable`."""
     allocatable: _Quantities = {}
+    """Default: `capacity`."""
 
 
 class GroupEntry(_Strict, frozen=True, kw_only=True):
     name: str
+    """Unique name."""
     provider_id_pattern: str = ""
+    """Selects nodes whose whole `spec.providerID` matches this regular expression."""
     node_selector: NodeSelectorEntry | None = None
+    """Selects nodes by label."""
     node_names: tuple[str, ...] = ()
+    """Selects nodes by name."""
     min_size: int = 0
+    """A scale-up reaches at least this size."""
     max_size: int
+    """Maximum number of nodes."""
     size: int | None = None
+    """Current size, including upcoming nodes. Default: the nodes in the input."""
     price: float | None = None
+    """Hourly price of a node."""
     priority: int = 0
+    """For the `priority` expander; the highest wins."""
     homogeneity: Homogeneity | None = None
+    """How differing nodes are combined. Default: the profile's, else `Strict`."""
     profile: str = ""
+    """Name of the DeviceProfile. Default: the one whose selector matches."""
     ignored_taints: tuple[str, ...] = ()
+    """Taints of existing nodes that new nodes will not have."""
     zero_or_max: bool = False
+    """Scale from zero to `maxSize` in one step."""
     instance_type: str = ""
+    """AWS instance type that provides the template."""
     template: TemplateEntry | None = None
+    """Describes a new node of an empty group."""
 
 
 class LimitEntry(_Strict, frozen=True, kw_only=True):
     """A limit that the selected nodes of all groups share."""
 
     name: str
+    """Name to show in messages."""
     node_selector: NodeSelectorEntry
     resources: _Quantities
+    """Maximum total capacity by resource; `nodes` limits the count."""
 
 
 class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
@@ -86,6 +110,7 @@ class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
     kind: Literal["NodeGroups"]
     metadata: dict[str, object] = {}
     groups: tuple[GroupEntry, ...]
+    """Each needs a way to select nodes, or a template. A node joins the first match."""
     limits: tuple[LimitEntry, ...] = ()
 
 

@@ -13,7 +13,9 @@ class TlsFilesEntry(
     """The PEM files of the server's certificate and private key."""
 
     cert_file: str = ""
+    """PEM certificate."""
     key_file: str = ""
+    """PEM private key."""
 
 
 class ClientTlsEntry(
@@ -23,6 +25,10 @@ class ClientTlsEntry(
     """TLS settings of a client: how to verify the server, and an optional client certificate."""
 
     ca_file: str = ""
+    """CA bundle for verifying the server."""
     cert_file: str = ""
+    """PEM certificate."""
     key_file: str = ""
+    """PEM private key."""
     server_name: str = ""
+    """Expected name in the server's certificate."""

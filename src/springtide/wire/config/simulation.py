@@ -21,51 +21,60 @@ class SimulationTls(
     """The serving certificate and the CA bundle for client certificates."""
 
     cert_file: str = ""
+    """PEM certificate."""
     key_file: str = ""
+    """PEM private key."""
     client_ca_file: str = ""
+    """CA bundle for verifying clients."""
 
 
 class TokenReviewEntry(Strict, frozen=True, kw_only=True):
-    """Whether bearer tokens are accepted, and their required audiences."""
-
     enabled: bool = False
+    """Accept bearer tokens."""
     audiences: tuple[str, ...] = ()
+    """Required audiences. Default: the API server's."""
 
 
 class SimulationLimits(Strict, frozen=True, kw_only=True):
-    """Size, concurrency and rate limits.
-
-    `bodiesMib` limits all in-flight request bodies together, and `waiting` the queue length per
-    request type. `callsPerSecond` and `burst` apply per client.
-    """
+    """Size, concurrency and rate limits."""
 
     body_mib: int = 128
+    """Maximum size of a request body."""
     bodies_mib: int = 512
+    """Maximum size of all in-flight bodies."""
     waiting: int = 64
+    """Queue length per request type."""
     calls_per_second: float = 100.0
+    """Rate limit per client."""
     burst: int = 1000
+    """Burst limit per client."""
     nodes: int = 20_000
+    """Maximum nodes per request."""
     sessions: int = 64
+    """Maximum open sessions."""
     sessions_per_client: int = 16
+    """Maximum open sessions per client."""
 
 
 class SimulationEntry(Strict, frozen=True, kw_only=True):
-    """Enables the simulation service.
-
-    `identities` lists the allowed common names, SANs and user names. DeviceProfiles are watched in
-    the cluster unless `profileFiles` is set or `watchProfiles` is false. With `liveNodes`, filter
-    requests evaluate existing nodes with their current allocations.
-    """
+    """Enables the simulation service."""
 
     bind_address: str = "0.0.0.0:9444"
+    """Listen address."""
     metrics_bind_address: str = ""
+    """Plain HTTP address for metrics and probes; empty disables it."""
     tls: SimulationTls = SimulationTls()
     identities: tuple[str, ...] = ()
+    """Allowed common names, SANs and user names. Required."""
     token_review: TokenReviewEntry = TokenReviewEntry()
     live_nodes: bool = False
+    """Evaluate existing nodes with their current allocations."""
     watch_profiles: bool = True
+    """Watch the cluster's DeviceProfiles."""
     profile_files: tuple[str, ...] = ()
+    """Read DeviceProfiles from these files instead."""
     request_timeout: str = "10s"
+    """Deadline of a simulation request."""
     limits: SimulationLimits = SimulationLimits()
 
 

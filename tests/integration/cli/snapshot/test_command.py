@@ -8,22 +8,13 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import click
 import pytest
 
 from springtide.cli.main import run
-from springtide.cli.snapshot.command import snapshot
 from tests.support.fakes.list_server import PATHS, Object, api_server, kubeconfig, status
 
 ROOT = Path(__file__).resolve().parents[4]
 EXAMPLE = ROOT / "examples" / "warm-group"
-PAGE = (ROOT / "docs" / "snapshot.md").read_text(encoding="utf-8")
-OPTIONS = [
-    name
-    for parameter in snapshot.params
-    if isinstance(parameter, click.Option)
-    for name in parameter.opts
-]
 Captured = pytest.CaptureFixture[str]
 
 CONTAINER = {"name": "main", "env": [{"name": "TOKEN", "value": "the secret"}]}
@@ -141,8 +132,3 @@ def test_wrong_usage_ends_with_2(arguments: list[str], sentence: str, capsys: Ca
     assert code == 2
     assert sentence in printed.err
     assert printed.out == ""
-
-
-@pytest.mark.parametrize("option", OPTIONS)
-def test_every_option_is_documented(option: str) -> None:
-    assert f"`{option}" in PAGE

@@ -15,14 +15,13 @@ from springtide.apps.simulation.middleware import PROBLEM_TYPES
 from springtide.apps.simulation.sessions.responses import KINDS as FAULTS
 from springtide.engine.simulation.bounds import SimulationBounds
 from springtide.engine.simulation.session_store import SessionStore
-from springtide.wire.config.simulation import SimulationEntry, SimulationLimits
 
 DOCS = Path(__file__).resolve().parents[4] / "docs"
 PAGE = " ".join((DOCS / "simulation.md").read_text(encoding="utf-8").split())
 
 
 def test_every_problem_is_explained() -> None:
-    reasons = (DOCS / "reasons.md").read_text(encoding="utf-8")
+    reasons = (DOCS / "reference/reasons.md").read_text(encoding="utf-8")
 
     for kind in (*PROBLEM_TYPES.values(), *FAULTS.values()):
         assert f"`{kind.name}`" in reasons, kind.name
@@ -49,17 +48,3 @@ def test_every_metric_and_class_of_reasons_is_explained() -> None:
         ), name
     for name in (*(each for _, each in CLASSES), UNFIT):
         assert f"`{name}`" in PAGE, name
-
-
-def test_the_defaults_are_those_that_are_told() -> None:
-    entry, limits = SimulationEntry(), SimulationLimits()
-
-    for told in (
-        f"`{entry.bind_address}`",
-        f"`{entry.request_timeout}`",
-        f"`{limits.body_mib}` a call, `{limits.bodies_mib}` all calls together",
-        f"`{limits.waiting}` calls of each kind",
-        f"`{limits.calls_per_second:.0f}`, `{limits.burst}`, of each client",
-        f"`{limits.nodes}` a call, `{limits.sessions}`, `{limits.sessions_per_client}`",
-    ):
-        assert told in PAGE, told

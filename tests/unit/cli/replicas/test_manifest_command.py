@@ -1,10 +1,8 @@
 """`springtide replicas manifest`: output, files and exit codes."""
 
-import re
 from pathlib import Path
 from typing import Any
 
-import click
 import msgspec
 import pytest
 import yaml
@@ -25,12 +23,6 @@ from tests.support.builders.replica_manifests import (
 
 ROOT = Path(__file__).resolve().parents[4]
 PAGE = (ROOT / "docs" / "replicas-manifest.md").read_text(encoding="utf-8")
-OPTIONS = [
-    name
-    for parameter in manifest_command.manifest.params
-    if isinstance(parameter, click.Option)
-    for name in parameter.opts
-]
 AUTHORITY = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n"
 Captured = pytest.CaptureFixture[str]
 
@@ -263,11 +255,6 @@ def test_two_configurations_are_one_too_many(tmp_path: Path, capsys: Captured) -
 def test_the_words_of_options_are_those_that_are_known() -> None:
     assert manifest_command.KINDS == KINDS
     assert set(manifest_command.FALLBACKS) == {*ToleranceFallback}
-
-
-@pytest.mark.parametrize("option", OPTIONS)
-def test_every_option_is_documented(option: str) -> None:
-    assert re.search(rf"`{option}[` ]", PAGE)
 
 
 @pytest.mark.parametrize("word", [*LintRule, *(each.name for each in alerts(AlertScope())), *KINDS])

@@ -30,42 +30,59 @@ _HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
 
 class PrometheusEntry(Strict, frozen=True, kw_only=True):
     url: str
+    """Base URL. `/api/v1/query` is appended, and query parameters are kept."""
     timeout: str = "3s"
+    """Request timeout."""
     token_file: str = ""
+    """File with the bearer token to send."""
     headers: dict[str, str] = {}
+    """Additional HTTP headers."""
     tls: ClientTlsEntry = ClientTlsEntry()
     queries: int = 20
+    """Maximum concurrent queries."""
 
 
 class UpstreamEntry(Strict, frozen=True, kw_only=True):
-    """An external metrics server for the metrics that are not configured here."""
-
     url: str
+    """External metrics server that receives requests for unconfigured metrics."""
     timeout: str = "3s"
+    """Request timeout."""
     token_file: str = ""
+    """File with the bearer token to send."""
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
 class ObjectEntry(Strict, frozen=True, kw_only=True):
-    """The kind of workload that a metric describes, and the label that names it."""
-
     kind: Literal["StatefulSet", "Deployment", "ReplicaSet"] = "StatefulSet"
+    """Workload kind, unless the selector has `hpa_target_kind`."""
     name_label: str = "hpa_target_name"
+    """Label that holds the workload's name."""
 
 
 class MetricEntry(Strict, frozen=True, kw_only=True):
     name: str
+    """Metric name in the HPA."""
     role: Literal["expected", "index", "plain"] = "plain"
+    """`expected` is the desired count and `index` the floor. `plain` is not rounded."""
     series: tuple[str, ...] = ()
+    """Names in Prometheus. Default: `name`, with or without `_count`."""
     aggregator: Literal["max", "min", "sum"] = "max"
+    """Combines samples. Must be `max` unless the role is `plain`."""
     namespace_label: str = "k8s_namespace_name"
+    """Label that holds the namespace."""
     member_label: str = "instance"
+    """Label that distinguishes members."""
     required_selector: tuple[str, ...] = ("hpa_target_name",)
+    """Labels for which a request must select exactly one value."""
     object: ObjectEntry = ObjectEntry()
     max_age: str = "60s"
+    """Older samples are ignored. Must exceed the export and scrape delays together."""
     hold: str = "30s"
+    """How long to serve the cached value while Prometheus is unavailable."""
     refresh: str = "5s"
+    """Minimum interval between queries."""
     coverage: Literal["", "pods", "records", "none"] = ""
+    """How missing members are detected. Default for an index: `pods`."""
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -90,15 +107,22 @@ class AdapterDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ReplicasAdapterConfiguration"] = KIND
     metadata: dict[str, object] = {}
     bind_address: str = ":6443"
+    """Listen address."""
     metrics_bind_address: str = ":9396"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     tls: TlsFilesEntry = TlsFilesEntry()
     front_proxy: Literal["required", "none"] = "required"
+    """`none` accepts only tokens, not the API server's front-proxy certificate."""
     request_timeout: str = "10s"
+    """Timeout of API server requests."""
     shutdown_delay: str = "5s"
+    """How long to keep serving after SIGTERM."""
     prometheus: PrometheusEntry
     upstream: UpstreamEntry | None = None
     serves_custom_metrics: bool = False
+    """Also serve `custom.metrics.k8s.io`."""
     metrics: tuple[MetricEntry, ...] = (EXPECTED, INDEX)
+    """At most 256. Default: `hpa_expect_replicas` and `hpa_stateful_index`."""
 
 
 def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:

@@ -32,36 +32,41 @@ _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 class ProcessExecutorEntry(Strict, frozen=True, kw_only=True):
-    """Local processes; `{index}` is replaced by the member index."""
-
     command: tuple[str, ...]
+    """Program and arguments. `{index}` is replaced here and in the next three fields."""
     environment: dict[str, str] = {}
+    """Environment variables."""
     directory: str = ""
+    """Working directory."""
     log: str = ""
+    """File to append output to."""
     stop_signal: Literal["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"] = "SIGTERM"
+    """Signal that stops a member."""
 
 
 class SystemdEntry(Strict, frozen=True, kw_only=True):
-    """Instances of a template unit, such as `chat@.service`."""
-
     template: str
+    """Template unit, such as `chat@.service`."""
     user: bool = False
+    """Use the user's service manager."""
 
 
 class ExecEntry(Strict, frozen=True, kw_only=True):
-    """One command that scales and one that lists the members."""
-
     command: tuple[str, ...]
+    """Command that scales."""
     observe: tuple[str, ...]
+    """Command that lists members."""
 
 
 class WebhookEntry(Strict, frozen=True, kw_only=True):
-    """One URL that scales and one that lists the members."""
-
     url: str
+    """URL that scales."""
     observe_url: str
+    """URL that lists members."""
     token_file: str = ""
+    """File with the bearer token to send."""
     headers: dict[str, str] = {}
+    """Additional HTTP headers."""
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
@@ -69,10 +74,15 @@ class KubeScaleEntry(Strict, frozen=True, kw_only=True):
     """Only StatefulSets are supported, because they delete the highest index first."""
 
     namespace: str
+    """Workload namespace."""
     name: str
+    """Workload name."""
     kind: Literal["StatefulSet"] = "StatefulSet"
+    """Workload kind."""
     kubeconfig: str = ""
+    """Kubeconfig file. Default: in-cluster."""
     context: str = ""
+    """Kubeconfig context."""
 
 
 class ExecutorEntry(Strict, frozen=True, kw_only=True):
@@ -103,25 +113,39 @@ BY_INDEX: Final = frozenset({"process", "systemd"})
 
 class ExecutorBoundsEntry(Strict, frozen=True, kw_only=True):
     min: int = 1
+    """Minimum members."""
     max: int
+    """Maximum members. Those above it still drain first."""
 
 
 class PrometheusSourceEntry(PrometheusEntry, frozen=True, kw_only=True):
     expected_series: tuple[str, ...] = ("hpa_expect_replicas", "hpa_expect_replicas_count")
+    """Names of the desired count."""
     index_series: tuple[str, ...] = ("hpa_stateful_index", "hpa_stateful_index_count")
+    """Names of the floor."""
     generation_series: tuple[str, ...] = ("hpa_status_generation", "hpa_status_generation_count")
+    """Names of the status generation."""
     target_label: str = "hpa_target_name"
+    """Label that holds the workload's name."""
     namespace_label: str = "k8s_namespace_name"
+    """Label that holds the namespace."""
     member_label: str = "instance"
+    """Label that distinguishes members."""
     max_age: str = "60s"
+    """Older data is ignored."""
     coverage: Literal["members", "none"] = "members"
+    """`none` trusts the floor even if some members do not report."""
 
 
 class EtcdSourceEntry(EtcdEntry, frozen=True, kw_only=True):
     kind: str = "StatefulSet"
+    """The members' `workload.kind`."""
     api_version: str = "apps/v1"
+    """The members' `workload.apiVersion`."""
     environment: str = ""
+    """The members' `workload.environment`."""
     max_age: str = "60s"
+    """Older data is ignored."""
 
 
 class SourceEntry(Strict, frozen=True, kw_only=True):
@@ -138,17 +162,28 @@ class ExecutorDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ReplicasExecutorConfiguration"] = KIND
     metadata: dict[str, object] = {}
     workload: str
+    """The members' `workload.name`."""
     namespace: str = ""
+    """Count only members of this namespace."""
     executor: ExecutorEntry
+    """Exactly one executor."""
     source: SourceEntry
+    """Exactly one of `prometheus` and `etcd`."""
     bounds: ExecutorBoundsEntry
     state_directory: str
+    """Directory for this executor's exclusive use."""
     bind_address: str = "127.0.0.1:9397"
+    """Listen address."""
     interval: str = "5s"
+    """Polling interval; one second during a change."""
     call_timeout: str = "10s"
+    """After this time, a call's outcome is unknown."""
     settle: str = "30s"
+    """Delay before retrying a call with an unknown outcome."""
     grace: str = "30s"
+    """A member that takes longer to stop is reported."""
     force_after: str = ""
+    """Kill it after this time, at least `grace`. For `process` and `systemd` only."""
 
 
 def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:

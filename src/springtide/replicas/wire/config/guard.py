@@ -32,18 +32,21 @@ _MARK: Final = re.compile(r"([a-z0-9.-]{1,253}/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61
 
 
 class ExemptEntry(Strict, frozen=True, kw_only=True):
-    """Users and groups that may scale below the floor."""
-
     users: tuple[str, ...] = ()
+    """Users who may scale below the floor."""
     groups: tuple[str, ...] = ("system:masters",)
+    """Groups that may."""
 
 
 class GuardedWorkloadEntry(Strict, frozen=True, kw_only=True):
     """A workload that is guarded even without the mark."""
 
     namespace: str
+    """Workload namespace."""
     name: str
+    """Workload name."""
     kind: Literal["StatefulSet", "Deployment"] = "StatefulSet"
+    """Workload kind."""
 
 
 class GuardDocument(Strict, frozen=True, kw_only=True):
@@ -53,15 +56,22 @@ class GuardDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ReplicasGuardConfiguration"] = KIND
     metadata: dict[str, object] = msgspec.field(default_factory=dict)
     bind_address: str = ":8443"
+    """Listen address."""
     metrics_bind_address: str = ":9397"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     tls: TlsFilesEntry = TlsFilesEntry()
     request_timeout: str = "3s"
+    """Timeout for reading the workload and its floor."""
     shutdown_delay: str = "5s"
+    """How long to keep serving after SIGTERM."""
     prometheus: PrometheusEntry
     index: MetricEntry = INDEX
+    """The floor metric, with `role: index`. Default: `hpa_stateful_index`."""
     exempt: ExemptEntry = ExemptEntry()
     mark: str = MARK
+    """Workloads with this label or annotation set to `true` are guarded."""
     workloads: tuple[GuardedWorkloadEntry, ...] = ()
+    """Additional workloads to guard."""
 
 
 def read_guard(value: object, *, origin: Origin) -> GuardDocument:

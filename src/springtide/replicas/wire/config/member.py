@@ -22,14 +22,23 @@ class EtcdEntry(Strict, frozen=True, kw_only=True):
     """Endpoints, credentials and key prefixes of etcd."""
 
     endpoints: tuple[str, ...]
+    """Client URLs."""
     prefix: str = "/atapp/hpa/"
+    """Key prefix of the status."""
     discovery: str = "/atapp/services/"
+    """Key prefix of the members."""
     type_id: int = 0
+    """Service type ID, for legacy members."""
     user: str = ""
+    """User name."""
     password_file: str = ""
+    """File with the password."""
     timeout: str = "5s"
+    """Request timeout."""
     member_ttl: str = "15s"
+    """Duration of a member's lease, in whole seconds."""
     confirm_interval: str = "20s"
+    """How often to confirm the status. Keep it below `metrics.statusMaxAge`."""
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
@@ -37,10 +46,15 @@ class KubernetesEntry(Strict, frozen=True, kw_only=True):
     """The Kubernetes store. The namespace and pod name come from the environment."""
 
     selector: str
+    """Label selector of the workload's pods."""
     kubeconfig: str = ""
+    """Kubeconfig file. Default: in-cluster."""
     context: str = ""
+    """Kubeconfig context."""
     port: int = 0
+    """Application port that peers connect to."""
     container: str = ""
+    """The member's container. If unset, any container restart counts as `member_lost`."""
 
 
 class StoreEntry(Strict, frozen=True, kw_only=True):
@@ -54,24 +68,30 @@ class ApplicationEntry(Strict, frozen=True, kw_only=True):
     """The application's URLs. Checks return `true` or `false`; events any 2xx status."""
 
     ready: str = ""
+    """URL of the ready check."""
     stateful: str = ""
+    """URL of the stateful check."""
     events: str = ""
+    """URL that receives events."""
     timeout: str = "5s"
+    """Request timeout."""
     token_file: str = ""
+    """File with the bearer token to send."""
     address: str = ""
+    """Address at which peers reach the application. Default: the pod's."""
 
 
 class ProcessEntry(Strict, frozen=True, kw_only=True):
-    """The admin and metrics listeners.
-
-    An HTTP preStop hook cannot reach a loopback listener. `prestop_on_metrics` serves it on the
-    metrics port, where any client that reaches the port can drain the member.
-    """
+    """The admin and metrics listeners."""
 
     bind_address: str = "127.0.0.1:9398"
+    """Address of the admin API."""
     metrics_bind_address: str = ":9399"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     token_file: str = ""
+    """Bearer token of the admin API. Required unless it listens on loopback."""
     prestop_on_metrics: bool = False
+    """Serve `/hpa/prestop` on the metrics port for the kubelet. Any client can then drain."""
 
 
 class MemberSections(Protocol):

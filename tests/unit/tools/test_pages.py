@@ -1,0 +1,78 @@
+"""Generation of the reference pages."""
+
+from typing import Literal
+
+import click
+import msgspec
+
+from tools.pages import commands, configuration, metrics
+from tools.pages.__main__ import NOTICE, stale_pages
+
+
+class Section(msgspec.Struct, rename="camel"):
+    max_size: int
+    """Upper bound."""
+    mode: Literal["a", "b"] = "a"
+
+
+class Document(msgspec.Struct):
+    groups: tuple[Section, ...] = ()
+    spare: Section | None = None
+
+
+def test_a_command_page_has_usage_examples_and_visible_options():
+    root = click.Group("tool")
+
+    @root.command("try", help="Try it.\n\n\b\n  tool try")
+    @click.option("-n", "--limit", metavar="N", default=3, show_default=True, help="A|b.")
+    @click.option("--internal", hidden=True)
+    def command(): ...
+
+    assert commands.pages(root)["reference/cli/try.md"] == [
+        "# tool try",
+        "```\ntool try [OPTIONS]\n```",
+        "Try it.",
+        "```\ntool try\n```",
+        "| Option | Description |\n| --- | --- |\n| `-n`, `--limit N` | A\\|b. Default: `3`. |",
+    ]
+
+
+def test_a_section_is_expanded_once():
+    assert list(configuration.rows(msgspec.inspect.type_info(Document), "", {})) == [
+        ("`groups[].maxSize`", "integer", "required", "Upper bound."),
+        ("`groups[].mode`", "`a`, `b`", "`a`", ""),
+        ("`spare`", "object", "", " Same fields as `groups[]`."),
+    ]
+
+
+def test_every_configuration_field_has_a_docstring():
+    documents = configuration.documents()
+
+    assert {"NodeGroups", "ReplicasConfiguration"} <= set(documents)
+    assert not [
+        f"{kind} {field}"
+        for kind, document in documents.items()
+        for field, _, _, text in configuration.rows(document, "", {})
+        if not text
+    ]
+
+
+def test_registered_and_collected_metrics_are_listed_with_their_labels():
+    page = "\n".join(metrics.pages()["reference/metrics.md"])
+
+    assert "| `springtide_guard_reviews_total` | counter | `outcome` |" in page
+    assert "| `springtide_extender_cache_age_seconds` | gauge | `kind` |" in page
+
+
+def test_only_changed_missing_and_obsolete_pages_are_stale(tmp_path):
+    for name in ("same", "changed", "obsolete"):
+        (tmp_path / f"{name}.md").write_text("old" + NOTICE)
+    (tmp_path / "guide.md").write_text("not generated")
+
+    stale = stale_pages(tmp_path, {"same.md": ["old"], "changed.md": ["a"], "missing.md": ["b"]})
+
+    assert {path.stem: text for path, text in stale.items()} == {
+        "changed": "a" + NOTICE,
+        "missing": "b" + NOTICE,
+        "obsolete": None,
+    }
