@@ -41,7 +41,6 @@ class AsyncClient:
         await self.close()
 
     async def close(self) -> None:
-        """Close all connections."""
         await self._http.aclose()
 
     async def filter(

@@ -42,8 +42,6 @@ def allow_open_files(wanted: int) -> int:
 
 
 class MachineWallClock:
-    """The system's wall clock."""
-
     def unix_s(self) -> float:
         return time.time_ns() / _NS
 

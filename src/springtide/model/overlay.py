@@ -27,8 +27,6 @@ class _Held(msgspec.Struct, frozen=True):
 
 
 class _Released(msgspec.Struct, frozen=True):
-    """A holding was released."""
-
     holding: Holding
 
 

@@ -24,8 +24,6 @@ class Duration(msgspec.Struct, frozen=True, order=True, gc=False):
 
 
 class ResourceSpec(msgspec.Struct, frozen=True, rename="camel"):
-    """A resource and its scoring weight."""
-
     name: str = ""
     weight: Int64 = 0
 

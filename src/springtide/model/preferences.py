@@ -11,8 +11,6 @@ from springtide.model.pod_affinity import AffinityTerm
 
 
 class PreferredNodes(msgspec.Struct, frozen=True):
-    """A weighted preferred node affinity term."""
-
     weight: int
     term: NodeSelectorTerm
 

@@ -144,8 +144,6 @@ class ClientConnection(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class SchedulerConfiguration(msgspec.Struct, frozen=True, rename="camel"):
-    """A KubeSchedulerConfiguration."""
-
     parallelism: Int32 | None = None
     leader_election: LeaderElection = LeaderElection()
     client_connection: ClientConnection = ClientConnection()

@@ -30,7 +30,6 @@ class ReadinessChecks:
         self.is_shutting_down = False
 
     def __call__(self) -> tuple[HealthCheck, ...]:
-        """Run the checks."""
         reason = "the process is shutting down" if self.is_shutting_down else ""
         return (*self._checks(), HealthCheck(name="shutdown", why=reason))
 
@@ -46,8 +45,6 @@ def probe_routes(readiness: Checks, endpoints: Iterable[Endpoint] = _PROBES) -> 
 
 
 def metrics_route(registry: CollectorRegistry, endpoint: Endpoint = _METRICS) -> Route:
-    """Return the route that exposes a registry."""
-
     async def handle(_request: HttpRequest) -> HttpResponse:
         return metrics_response(registry)
 
@@ -55,5 +52,4 @@ def metrics_route(registry: CollectorRegistry, endpoint: Endpoint = _METRICS) ->
 
 
 def metrics_response(registry: CollectorRegistry) -> HttpResponse:
-    """Return the response to a scrape."""
     return HttpResponse(body=generate_latest(registry), content_type=CONTENT_TYPE_LATEST)

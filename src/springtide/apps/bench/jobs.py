@@ -34,8 +34,6 @@ class ArrivalOrder(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class JobOutputs(msgspec.Struct, frozen=True, kw_only=True):
-    """The optional outputs of a job."""
-
     has_steps: bool = False
     has_cells: bool = False
     is_checked: bool = False

@@ -31,8 +31,6 @@ from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 
 class ExtenderClocks(msgspec.Struct, frozen=True):
-    """The monotonic and wall clocks."""
-
     clock: Clock
     calendar: WallClock
 

@@ -48,7 +48,6 @@ class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[InputProblem, ...] = ()
 
     def groups(self) -> tuple[NodeGroup, ...]:
-        """Return the groups of the document."""
         return read_node_groups(self.document, origin=Origin(source="discovered node groups"))
 
 

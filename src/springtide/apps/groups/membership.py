@@ -29,7 +29,6 @@ class DiscoveredPool(msgspec.Struct):
 
     @property
     def is_karpenter(self) -> bool:
-        """Return whether Karpenter manages the pool."""
         return self.spec.label is not None and self.spec.label[0].startswith("karpenter.sh/")
 
     @property

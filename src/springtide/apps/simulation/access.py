@@ -46,8 +46,6 @@ ReviewToken = Callable[[str], Awaitable[str]]
 
 
 class SimulationClocks(msgspec.Struct, frozen=True):
-    """The monotonic and wall clocks."""
-
     clock: Clock
     calendar: WallClock
 

@@ -64,7 +64,6 @@ class LiveNodeCache:
         self.synced = asyncio.Event()
 
     def checks(self) -> tuple[HealthCheck, ...]:
-        """Return the readiness checks."""
         kinds = (NODES.plural, PODS.plural)
         return tuple(
             HealthCheck(name=f"{each}-synced", why=self._unsynced.get(each, "")) for each in kinds

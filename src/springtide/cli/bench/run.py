@@ -37,8 +37,6 @@ class BenchArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BenchOutput(msgspec.Struct, frozen=True, kw_only=True):
-    """The output format and files."""
-
     is_json: bool = False
     json_file: str | None = None
     curve: str | None = None

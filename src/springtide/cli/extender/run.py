@@ -62,8 +62,6 @@ _FIELDS: Final = {
 
 
 class ExtenderSetup(NamedTuple):
-    """The validated configuration of an extender."""
-
     live: DeviceScheduler
     settings: ExtenderSettings
     candidacy: LeaderElectionConfig | None

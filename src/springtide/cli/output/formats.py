@@ -25,12 +25,10 @@ _Dumper.add_representer(str, _represent_text)
 
 
 def as_json(report: msgspec.Struct) -> str:
-    """Return the report as indented JSON."""
     return msgspec.json.format(msgspec.json.encode(report), indent=INDENT).decode()
 
 
 def as_yaml(report: msgspec.Struct) -> str:
-    """Return the report as a YAML document."""
     text = yaml.dump(
         msgspec.to_builtins(report),
         Dumper=_Dumper,

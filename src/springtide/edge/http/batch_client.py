@@ -64,7 +64,6 @@ class BatchClient:
         self.close()
 
     def close(self) -> None:
-        """Close all connections."""
         self._runner.run(self._client.aclose())
         self._runner.close()
 

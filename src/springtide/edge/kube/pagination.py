@@ -36,7 +36,6 @@ class ListPage(msgspec.Struct, frozen=True):
 
     @property
     def version(self) -> str:
-        """Return the list's resource version."""
         return self.metadata.resource_version
 
 

@@ -36,12 +36,8 @@ class ApiGet(Protocol):
 
 
 class ApiStream(Protocol):
-    """A streaming response."""
-
     @property
-    def status(self) -> int:
-        """Return the HTTP status."""
-        ...
+    def status(self) -> int: ...
 
     @property
     def retry_after(self) -> str:

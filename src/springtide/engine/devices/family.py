@@ -120,14 +120,10 @@ class PodDeviceRequest(Protocol):
     """One pod's request to one family. Hashable; equal requests get equal results."""
 
     @property
-    def family(self) -> str:
-        """Return the family name."""
-        ...
+    def family(self) -> str: ...
 
     @property
-    def node_policy(self) -> str:
-        """Return the node scheduling policy."""
-        ...
+    def node_policy(self) -> str: ...
 
     @property
     def device_policy(self) -> str:

@@ -20,8 +20,6 @@ _INT64_MAX: Final = 2**63 - 1
 
 
 class ScoreWeights(msgspec.Struct, frozen=True, kw_only=True, gc=False, cache_hash=True):
-    """The weights of slots, cores and memory in a device score."""
-
     slot: int = 1
     core: int = 1
     memory: int = 1

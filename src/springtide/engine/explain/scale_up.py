@@ -47,7 +47,6 @@ def evaluate_groups(
     overlay: Overlay,
     clock: Clock,
 ) -> list[NewNodeResult]:
-    """Evaluate the pod on one new node of each group."""
     templates = [each.template for each in groups if isinstance(each.template, NodeTemplate)]
     starts = {
         start.template.group.name: start

@@ -30,8 +30,6 @@ FinishedBinds = list[BindState]
 
 
 class BindQueues:
-    """All binds in progress."""
-
     def __init__(self, stock: NodeCache, rules: BindPolicy) -> None:
         self._stock = stock
         self._rules = rules

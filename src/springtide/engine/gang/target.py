@@ -94,7 +94,6 @@ class ExistingNodes:
         return upper_bounds(pods, domains, self._tables, self._classifier)
 
     def domains(self, key: str) -> list[TopologyDomain]:
-        """Return the domains of a topology key."""
         return list_domains(key, self._overlay.ledger, {})
 
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:

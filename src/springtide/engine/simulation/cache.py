@@ -27,7 +27,6 @@ class GenerationalCache(Generic[KeyT, ValueT]):
         return len(self._young.keys() | self._old.keys())
 
     def get(self, key: KeyT) -> ValueT | None:
-        """Return the cached value, or None."""
         entry = self._young.get(key)
         if entry is not None:
             return entry[0]

@@ -18,8 +18,6 @@ class SessionPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionPods:
-    """Placed pods by UID."""
-
     def __init__(self) -> None:
         self._placed: dict[str, SessionPod] = {}
         self._undo: list[tuple[str, SessionPod | None]] = []

@@ -22,8 +22,6 @@ from springtide.engine.simulation.stateless import NodeInspector
 
 
 class _StoredResponse(msgspec.Struct, frozen=True):
-    """A request digest and its response."""
-
     digest: bytes
     answer: bytes
 

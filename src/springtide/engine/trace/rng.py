@@ -17,8 +17,6 @@ ItemT = TypeVar("ItemT")
 
 
 class RandomStream(IntEnum):
-    """The purpose of a random stream."""
-
     ORDER = 1
     TUNING = 2
     RANKS = 3

@@ -42,8 +42,6 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberClocks(msgspec.Struct, frozen=True):
-    """A monotonic clock and a wall clock."""
-
     clock: Clock
     calendar: WallClock
 

@@ -76,7 +76,6 @@ def record_data(index: int, record: ProtectionRecord | None) -> dict[str, str | 
 
 
 def read_values(config: ConfigMap | None, folder: ValueFolder) -> dict[str, str]:
-    """Return a folder's values by subkey."""
     data = {} if config is None else config.data
     own = value_name(ValueKey(folder))
     below = f"{own}."

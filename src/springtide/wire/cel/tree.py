@@ -64,8 +64,6 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ListLiteral(msgspec.Struct, frozen=True, kw_only=True):
-    """`[a, b]`."""
-
     id: int
     elements: tuple["Node", ...] = ()
     rest: bytes = b""

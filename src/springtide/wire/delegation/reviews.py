@@ -81,7 +81,6 @@ class _AccessReview(msgspec.Struct, frozen=True):
 
 
 def token_review(token: str) -> dict[str, Any]:
-    """Return a TokenReview request."""
     return {
         "apiVersion": "authentication.k8s.io/v1",
         "kind": "TokenReview",

@@ -27,6 +27,5 @@ def is_pool_kind(group: str, kind: str) -> bool:
 
 
 def is_autoscaler_status(config_map: Mapping[str, object]) -> bool:
-    """Return whether this is Cluster Autoscaler's status ConfigMap."""
     metadata = config_map.get("metadata")
     return isinstance(metadata, dict) and metadata.get("name") == STATUS_CONFIG_MAP

@@ -44,7 +44,6 @@ def kind_of(read: msgspec.Struct) -> str:
 
 
 def namespace_of(metadata: schema.Metadata) -> str:
-    """Return the namespace of a namespaced object."""
     return metadata.namespace or DEFAULT_NAMESPACE
 
 

@@ -44,7 +44,6 @@ class CsvRow:
         return "" if index is None else self._cells[index]
 
     def has(self, column: str) -> bool:
-        """Return whether the table has this column."""
         return column in self._columns
 
     def named(self, column: str) -> str:

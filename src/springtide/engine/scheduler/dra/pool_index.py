@@ -24,8 +24,6 @@ OFFERS_MAX: Final = 1 << 17
 
 
 class NodePools:
-    """The pools visible to one node."""
-
     __slots__ = ("_contents", "_known", "_own", "views")
 
     def __init__(
@@ -47,8 +45,6 @@ class NodePools:
 
 
 class PoolIndex:
-    """The pools of a cluster."""
-
     def __init__(self, objects: DraObjects) -> None:
         self._rules = tuple(objects.taint_rules.values())
         self._own: dict[str, list[ResourcePool]] = {}

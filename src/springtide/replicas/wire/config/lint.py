@@ -26,7 +26,6 @@ class ConfigLintWarning(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarning, ...]:
-    """Return the warnings for a validated document."""
     return tuple(
         ConfigLintWarning(field=format_path(path), words=message)
         for path, message in (
