@@ -43,7 +43,7 @@ class RestrictedAccess:
         self, config: AccessEntry, times: SimulationClocks, *, review: ReviewToken
     ) -> None:
         self._config = config
-        self._calendar = times.calendar
+        self._wall_clock = times.calendar
         readers = AccessPolicy(
             identities=frozenset(config.why_identities), field="access.whyIdentities"
         )
@@ -69,7 +69,7 @@ class RestrictedAccess:
         return "" if is_allowed else text_response(f"{path} {remedy}.", HTTPStatus.FORBIDDEN)
 
     def _has_certificate(self, request: HttpRequest) -> bool:
-        return request.peer is not None and not is_expired(request.peer, self._calendar.unix_s())
+        return request.peer is not None and not is_expired(request.peer, self._wall_clock.unix_s())
 
     async def _authorize_why(self, route: Route, request: HttpRequest) -> str | HttpResponse:
         if not self._config.why_enabled:

@@ -39,7 +39,7 @@ class JsonLogger:
     """Writes to a stream, by default standard error, and ignores write errors."""
 
     def __init__(self, calendar: WallClock, stream: TextIO | None = None) -> None:
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._stream = stream
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
@@ -57,7 +57,7 @@ class JsonLogger:
             stream.flush()
 
     def _now(self) -> str:
-        now = datetime.fromtimestamp(self._calendar.unix_s(), UTC)
+        now = datetime.fromtimestamp(self._wall_clock.unix_s(), UTC)
         return now.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 

@@ -51,15 +51,15 @@ class EventAggregator:
 
     def __init__(self, component: str) -> None:
         self._component = component
-        self._said: OrderedDict[tuple[str, str, str], _CachedEvent] = OrderedDict()
+        self._recent: OrderedDict[tuple[str, str, str], _CachedEvent] = OrderedDict()
 
     def note(self, event: RecordEvent, *, now_s: float) -> EventWrite | None:
         """Count the event and return the write to make, or None for a recent repeat."""
         key = (event.uid, event.reason, event.message)
-        known = self._said.get(key)
+        known = self._recent.get(key)
         if known is None:
             return self._begin(key, event, now_s=now_s)
-        self._said.move_to_end(key)
+        self._recent.move_to_end(key)
         again = msgspec.structs.replace(
             known.occurrence, count=known.occurrence.count + 1, last=_timestamp(now_s)
         )
@@ -72,7 +72,7 @@ class EventAggregator:
     def _begin(self, key: tuple[str, str, str], event: RecordEvent, *, now_s: float) -> EventWrite:
         occurrence = KubeEvent(
             # Like client-go, make the name unique with a nanosecond timestamp.
-            name=f"{event.name}.{int(now_s * 1e9):x}{len(self._said) & 0xFF:02x}",
+            name=f"{event.name}.{int(now_s * 1e9):x}{len(self._recent) & 0xFF:02x}",
             namespace=event.namespace,
             regarding=ObjectReference(
                 kind="Pod", name=event.name, namespace=event.namespace, uid=event.uid
@@ -84,9 +84,9 @@ class EventAggregator:
             last=_timestamp(now_s),
             is_warning=event.is_warning,
         )
-        self._said[key] = _CachedEvent(occurrence, now_s)
-        if len(self._said) > CACHE_SIZE:
-            self._said.popitem(last=False)
+        self._recent[key] = _CachedEvent(occurrence, now_s)
+        if len(self._recent) > CACHE_SIZE:
+            self._recent.popitem(last=False)
         return EventWrite(occurrence, is_new=True)
 
 
@@ -99,7 +99,7 @@ class EventRecorder:
 
     def __init__(self, cluster: Cluster, calendar: WallClock, *, component: str) -> None:
         self._cluster = cluster
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._occurrences = EventAggregator(component)
         self._turns = asyncio.Semaphore(CONCURRENCY_MAX)
         self.quiet = asyncio.Event()
@@ -107,7 +107,7 @@ class EventRecorder:
 
     async def announce(self, event: RecordEvent, in_time: WithTimeout) -> None:
         """Write an event, or only count it if it is a recent repeat. Raises `ClusterError`."""
-        pending = self._occurrences.note(event, now_s=self._calendar.unix_s())
+        pending = self._occurrences.note(event, now_s=self._wall_clock.unix_s())
         if pending is None:
             return
         with suppress(TimeoutError):

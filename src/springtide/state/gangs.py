@@ -77,7 +77,7 @@ class _GangCollector:
         self._links: dict[Key, GangLink] = {}
         self._minimums: dict[Key, int] = {}
         self._absent: dict[tuple[Key, bool], list[Pod]] = defaultdict(list)
-        self._told: set[Key] = set()
+        self._reported: set[Key] = set()
         self.problems: list[InputProblem] = []
 
     def take(self, pod: Pod) -> None:
@@ -126,8 +126,8 @@ class _GangCollector:
         key, size = _key(pod, link), _size(link.minimum)
         if size is not None:
             self._minimums[key] = max(size, self._minimums.get(key, 0))
-        elif link.minimum and key not in self._told:
-            self._told.add(key)
+        elif link.minimum and key not in self._reported:
+            self._reported.add(key)
             self.problems.append(_malformed_size(pod, link))
 
     def _gang(self, key: Key, members: Sequence[GangMember], group: PodGroup | None) -> Gang:

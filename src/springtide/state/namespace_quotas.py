@@ -47,7 +47,7 @@ class _LimitCollector:
     def __init__(self, factors: Mapping[str, int], problems: list[InputProblem]) -> None:
         self._factors = factors
         self._problems = problems
-        self._said_by: dict[tuple[str, str], str] = {}
+        self._defined_by: dict[tuple[str, str], str] = {}
         self.limits: dict[str, dict[str, int]] = {}
 
     def take(self, quota: NamespaceQuota, resource: str, *, quantity: Quantity) -> None:
@@ -62,8 +62,8 @@ class _LimitCollector:
         own = self.limits.setdefault(quota.namespace, {})
         limit = amount * self._factors[resource]
         if own.get(resource, limit) != limit:
-            self._problems.append(_conflicting(quota, resource, self._said_by[key]))
-        own[resource], self._said_by[key] = limit, quota.name
+            self._problems.append(_conflicting(quota, resource, self._defined_by[key]))
+        own[resource], self._defined_by[key] = limit, quota.name
 
 
 def charges_of(

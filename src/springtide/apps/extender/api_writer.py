@@ -108,7 +108,7 @@ class ApiWriter:
         self._lanes: dict[str, deque[Command]] = {}
         self._waiting = 0
         self._pressing = 0
-        self._room = asyncio.Semaphore(pace.requests_max)
+        self._request_slots = asyncio.Semaphore(pace.requests_max)
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.tell: OutcomeCallback = _unexpected_outcome
         self.answer: BindCallback = _unexpected_bind
@@ -144,7 +144,7 @@ class ApiWriter:
         for command in commands:
             if isinstance(command, AnswerBind):
                 self.answer(command)
-            elif self._has_room(command):
+            elif self._has_capacity(command):
                 self._queue(command)
             else:
                 self._drop(command)
@@ -156,7 +156,7 @@ class ApiWriter:
             await asyncio.wait({earlier})
         await self._with_retries(command)
 
-    def _has_room(self, command: Command) -> bool:
+    def _has_capacity(self, command: Command) -> bool:
         if isinstance(command, RecordEvent) and self._waiting - self._pressing >= WAITING_MAX:
             return False
         return self._waiting < self._pace.commands_max
@@ -296,7 +296,7 @@ class ApiWriter:
         return await self._in_time(self._cluster.patch(target, change))
 
     async def _in_time(self, work: Coroutine[object, object, T]) -> T:
-        async with self._room:
+        async with self._request_slots:
             try:
                 async with asyncio.timeout(self._pace.request_s):
                     return await work

@@ -97,12 +97,12 @@ class SchedulerDriver:
         self.onlookers: list[Callable[[], None]] = []
         self._performer = performer
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._waits = waits
         self._log = log
         self._turns = KeyedLock()
         self._binding: dict[str, asyncio.Future[str]] = {}
-        performer.tell = self._tell
+        performer.tell = self._deliver_result
         performer.answer = self._answer
 
     @property
@@ -112,7 +112,7 @@ class SchedulerDriver:
 
     def now_s(self) -> float:
         """Return the Unix time."""
-        return self._calendar.unix_s()
+        return self._wall_clock.unix_s()
 
     def ask(self, commands: Commands) -> None:
         """Queue the commands of a step."""
@@ -192,7 +192,7 @@ class SchedulerDriver:
             why = await self._written(filtered)
         verdict = _verdict(candidates, filtered, why)
         took_s = self._clock.monotonic_s() - started_s
-        self._tell_filter(candidates, filtered, verdict, took_s=took_s)
+        self._log_filter(candidates, filtered, verdict, took_s=took_s)
         return verdict
 
     async def _written(self, filtered: FilterDecision) -> str:
@@ -211,7 +211,7 @@ class SchedulerDriver:
         self.ask(filtered.events)
         return ""
 
-    def _tell_filter(
+    def _log_filter(
         self,
         candidates: FilterArguments,
         filtered: FilterDecision,
@@ -279,7 +279,7 @@ class SchedulerDriver:
         if waiting is not None and not waiting.done():
             waiting.set_result(result.error)
 
-    def _tell(self, bind: str, outcome: CommandResult) -> None:
+    def _deliver_result(self, bind: str, outcome: CommandResult) -> None:
         self.live.is_entitled = self.holds()
         self.ask(self.live.outcome(bind, outcome, now_s=self.now_s()))
 

@@ -188,7 +188,7 @@ class ExtenderInformers:
         status = self.heard[name]
 
         async def deliver(change: InformerEvent[T]) -> None:
-            self._hear(status, change)
+            self._on_change(status, change)
             try:
                 match change:
                     case Added() | Updated():
@@ -204,7 +204,7 @@ class ExtenderInformers:
 
         await self._cluster.follow(kind, deliver)
 
-    def _hear(self, status: InformerStatus, change: InformerEvent[T]) -> None:
+    def _on_change(self, status: InformerStatus, change: InformerEvent[T]) -> None:
         match change:
             case Interrupted(fault=fault, failures=failures):
                 if not status.fault:

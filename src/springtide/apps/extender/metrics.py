@@ -37,10 +37,10 @@ class ExtenderMetrics:
             "patch_failures", "Reservations rolled back because the pod patch failed."
         )
         self._filters = counter("filters", "Filter calls by result.", ("verdict",))
-        self._refusals = counter("refusals", "Rejected nodes by reason.", ("reason",))
+        self._rejections = counter("refusals", "Rejected nodes by reason.", ("reason",))
         self._binds = counter("binds", "Bind calls by outcome.", ("outcome",))
         self._reviews = counter("reviews", "Admission reviews by outcome.", ("outcome",))
-        self._faults = counter("request_faults", "Malformed requests.", ("path",))
+        self._request_errors = counter("request_faults", "Malformed requests.", ("path",))
 
     def filtered(self, verdict: str, reasons: Mapping[str, int]) -> None:
         """Count a filter call and the nodes that it rejected."""
@@ -48,7 +48,7 @@ class ExtenderMetrics:
         for reason, count in reasons.items():
             # Free-form text would give the label unbounded cardinality.
             name = reason if _REASON.fullmatch(reason) else OTHER
-            self._refusals.labels(name).inc(count)
+            self._rejections.labels(name).inc(count)
 
     def bound(self, took_s: float, *, is_bound: bool) -> None:
         """Count one bind call."""
@@ -61,4 +61,4 @@ class ExtenderMetrics:
 
     def misunderstood(self, path: str) -> None:
         """Count a malformed request."""
-        self._faults.labels(path).inc()
+        self._request_errors.labels(path).inc()

@@ -63,24 +63,24 @@ class RoleLabeler:
         self._scope = scope
         self._log = log
         self._replicas: dict[str, _Metadata] = {}
-        self._asked: dict[str, str] = {}
+        self._requested: dict[str, str] = {}
 
     async def run(self) -> Never:
         """Watch the replicas, and label them while leading."""
         self._scheduling.onlookers.append(self._label)
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._cluster.follow(_REPLICAS, self._hear, scope=self._scope))
+            group.create_task(self._cluster.follow(_REPLICAS, self._on_change, scope=self._scope))
             group.create_task(self._again())
         raise AssertionError("watches run until cancelled")
 
-    async def _hear(self, change: InformerEvent[_Replica]) -> None:
+    async def _on_change(self, change: InformerEvent[_Replica]) -> None:
         match change:
             case Added(key=key, record=replica) | Updated(key=key, record=replica):
                 self._replicas[key] = replica.metadata
-                self._asked.pop(key, None)
+                self._requested.pop(key, None)
             case Deleted(key=key):
                 self._replicas.pop(key, None)
-                self._asked.pop(key, None)
+                self._requested.pop(key, None)
             case Interrupted(fault=fault):
                 self._log("interrupted", is_fault=True, kind="replicas", message=str(fault))
             case _:
@@ -90,18 +90,18 @@ class RoleLabeler:
     async def _again(self) -> Never:
         while True:
             await asyncio.sleep(RESYNC_S)
-            self._asked.clear()
+            self._requested.clear()
             self._label()
 
     def _label(self) -> None:
         if not self._scheduling.is_leading:
-            self._asked.clear()
+            self._requested.clear()
             return
         for key, replica in self._replicas.items():
             role = LEADER if replica.name == self._own else FOLLOWER
-            if role in (replica.labels.get(ROLE), self._asked.get(key)):
+            if role in (replica.labels.get(ROLE), self._requested.get(key)):
                 continue
-            self._asked[key] = role
+            self._requested[key] = role
             self._performer.ask((_patch(replica, role),))
 
 

@@ -87,7 +87,7 @@ class WhyHandler:
     ) -> None:
         self._scheduling = scheduling
         self._following = following
-        self._choosing = choosing
+        self._selector = choosing
         self._log = log
         self._turn = asyncio.Semaphore(1)
         self._waiting = 0
@@ -111,8 +111,8 @@ class WhyHandler:
         question = WhyWorkerRequest(
             names=PodSelection(pods=pods, namespace=next(iter(query.get("namespace", ())), "")),
             tells_all_nodes="allNodes" in query,
-            policies=self._choosing.policies,
-            device_config=self._choosing.device_config,
+            policies=self._selector.policies,
+            device_config=self._selector.device_config,
         )
         self._waiting += 1
         try:

@@ -48,11 +48,11 @@ class ProfileApiWriter:
         self, cluster: Cluster, calendar: WallClock, *, component: str, request_s: float, log: Log
     ) -> None:
         self._cluster = cluster
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._component = component
         self._request_s = request_s
         self._log = log
-        self._room = asyncio.Semaphore(CONCURRENCY_MAX)
+        self._request_slots = asyncio.Semaphore(CONCURRENCY_MAX)
         self.failed = 0
 
     async def perform(
@@ -65,7 +65,7 @@ class ProfileApiWriter:
         return tuple(command for command, task in outcomes if not task.result())
 
     async def _done(self, command: ProfileCommand, while_so: Callable[[], bool]) -> bool:
-        async with self._room:
+        async with self._request_slots:
             if not while_so():
                 return False
             try:
@@ -109,12 +109,12 @@ class ProfileApiWriter:
                     reason=command.reason.value,
                     message=command.message,
                 )
-                return self._tell(command)
+                return self._record_node_event(command)
             case _:
                 assert_never(command)
 
-    async def _tell(self, command: TellNode) -> None:
-        now = datetime.fromtimestamp(self._calendar.unix_s(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    async def _record_node_event(self, command: TellNode) -> None:
+        now = datetime.fromtimestamp(self._wall_clock.unix_s(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         occurrence = KubeEvent(
             name=_event_name(command),
             namespace=EVENTS_NAMESPACE,

@@ -54,7 +54,7 @@ class ProfileController:
         )
         self.may_act: Callable[[], bool] = lambda: False
         self._cluster = cluster
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._log = log
         self._is_whole = False
         self._is_acting = False
@@ -63,7 +63,7 @@ class ProfileController:
     async def run(self) -> Never:
         """Watch and reconcile profiles until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._cluster.follow(_PROFILE, self._hear))
+            group.create_task(self._cluster.follow(_PROFILE, self._on_change))
             group.create_task(self._act())
         raise AssertionError("watches run until cancelled")
 
@@ -78,7 +78,7 @@ class ProfileController:
         """Handle a deleted node."""
         self.verification.roster.node_gone(name)
 
-    async def _hear(self, change: InformerEvent[StoredProfile]) -> None:
+    async def _on_change(self, change: InformerEvent[StoredProfile]) -> None:
         match change:
             case Added(record=profile) | Updated(record=profile):
                 self.verification.roster.profile_seen(profile)
@@ -109,6 +109,6 @@ class ProfileController:
         if is_acting != self._is_acting:
             self._is_acting = is_acting
             self.verification.lead(is_leading=is_acting)
-        commands = self.verification.tick(now_s=self._calendar.unix_s())
+        commands = self.verification.tick(now_s=self._wall_clock.unix_s())
         for failed in await self.performer.perform(commands, while_so=self.may_act):
             self.verification.failed(failed)

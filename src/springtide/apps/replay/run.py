@@ -117,7 +117,7 @@ class _ReplayRunner:
         self._script = ready
         self._request = request
         self._clock = clock
-        self._onlooker = onlooker
+        self._reporter = onlooker
 
     @contextmanager
     def staged(self, name: str) -> Iterator[ClusterState]:
@@ -128,7 +128,7 @@ class _ReplayRunner:
             policies=PlacementPolicies() if is_recorded else parse_policy_pair(name),
             calls=None,
             clock=self._clock,
-            onlooker=self._onlooker,
+            onlooker=self._reporter,
         ) as state:
             yield state
 
@@ -138,7 +138,7 @@ class _ReplayRunner:
             snapshot = state.picture
             sequence = self._cast(tuple(sort_by_creation(snapshot.waiting)))
             return ReplayPass(
-                run=policy_run.run_policy(name, sequence, state, self._onlooker),
+                run=policy_run.run_policy(name, sequence, state, self._reporter),
                 cast=sequence,
                 apart=(*snapshot.apart, *snapshot.denied),
                 notes=replay_notes(sequence.pods, state, self._script.cleared),

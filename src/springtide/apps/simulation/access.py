@@ -66,7 +66,7 @@ class TokenCache:
         self._clock = clock
         self._rates = RateLimiter(per_s=REVIEWS_PER_S, burst=REVIEWS_BURST)
         self._known: OrderedDict[bytes, tuple[str, float]] = OrderedDict()
-        self._asking: dict[bytes, asyncio.Future[str]] = {}
+        self._pending_reviews: dict[bytes, asyncio.Future[str]] = {}
 
     async def user(self, token: str) -> str | AccessDenial:
         """Return the token's user, or an empty string if it is invalid."""
@@ -74,27 +74,27 @@ class TokenCache:
         known = self._known.get(key)
         if known is not None and known[1] > self._clock.monotonic_s():
             return known[0]
-        if key not in self._asking:
+        if key not in self._pending_reviews:
             wait_s = self._rates.wait_s("", self._clock.monotonic_s())
             if wait_s:
                 why = "Too many unknown tokens are being reviewed. Retry later."
                 return AccessDenial(why=why, status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=wait_s)
         try:
-            return await self._asked(key, token)
+            return await self._review_token(key, token)
         except ClusterError as error:
             return AccessDenial(why=str(error), status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=1.0)
 
-    async def _asked(self, key: bytes, token: str) -> str:
+    async def _review_token(self, key: bytes, token: str) -> str:
         """Review a token; concurrent lookups share one request."""
-        pending = self._asking.get(key)
+        pending = self._pending_reviews.get(key)
         if pending is None:
             pending = asyncio.ensure_future(self._review(token))
-            self._asking[key] = pending
+            self._pending_reviews[key] = pending
             pending.add_done_callback(lambda done: self._remember(key, done))
         return await asyncio.shield(pending)
 
     def _remember(self, key: bytes, done: asyncio.Future[str]) -> None:
-        del self._asking[key]
+        del self._pending_reviews[key]
         if done.cancelled() or done.exception() is not None:
             return
         user = done.result()
@@ -114,7 +114,7 @@ class AccessControl:
         clock = times.clock
         self._access = access
         self._clock = clock
-        self._calendar = times.calendar
+        self._wall_clock = times.calendar
         self._tokens = None if review is None else TokenCache(review, clock)
         self._rates = RateLimiter(per_s=access.calls_per_s, burst=access.burst)
 
@@ -142,7 +142,7 @@ class AccessControl:
         names: list[str] = []
         if asked.peer:
             # The certificate was verified at the handshake and may have expired since.
-            if is_expired(asked.peer, self._calendar.unix_s()):
+            if is_expired(asked.peer, self._wall_clock.unix_s()):
                 return AccessDenial(why=EXPIRED, status=HTTPStatus.UNAUTHORIZED)
             names = list(certificate_names(asked.peer))
         elif self._tokens is not None and (token := _token(asked)):

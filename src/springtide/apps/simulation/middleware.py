@@ -123,7 +123,7 @@ class RequestMiddleware:
         self._limits = limits
         self._clock = clock
         self._readiness = readiness
-        self._figures = figures
+        self._metrics = figures
         self._log = log
 
     def route(
@@ -140,7 +140,7 @@ class RequestMiddleware:
             return await self._answered(endpoint, request, work, word)
 
         def refuse(why: str, status: int) -> HttpResponse:
-            return word(why, status, lambda outcome: self._refused(endpoint, outcome, why))
+            return word(why, status, lambda outcome: self._record_rejection(endpoint, outcome, why))
 
         size = SMALL_BODY_BYTES if is_small else self._limits.body_bytes
         limits = BodyLimits(size_max=size, time_s_max=self._limits.body_s)
@@ -159,7 +159,7 @@ class RequestMiddleware:
 
         def tell(outcome: str, tally: RequestStats = NO_STATS) -> None:
             took_s = self._clock.monotonic_s() - started_s
-            self._tell(endpoint, request, outcome, tally, took_s)
+            self._log_request(endpoint, request, outcome, tally, took_s)
 
         try:
             timeout_s = self._timeout_s(request)
@@ -197,7 +197,7 @@ class RequestMiddleware:
             )
         return min(wanted_s, self._limits.request_s)
 
-    def _tell(
+    def _log_request(
         self,
         endpoint: Endpoint,
         request: HttpRequest,
@@ -206,7 +206,7 @@ class RequestMiddleware:
         took_s: float,
     ) -> None:
         is_stateless = endpoint is endpoints.FILTER
-        self._figures.answered(
+        self._metrics.answered(
             endpoint.path, outcome, took_s=took_s, tally=tally, is_stateless=is_stateless
         )
         self._log(
@@ -222,8 +222,8 @@ class RequestMiddleware:
             took_ms=round(took_s * 1e3, 3),
         )
 
-    def _refused(self, endpoint: Endpoint, outcome: str, why: str) -> None:
-        self._figures.refused(endpoint.path, outcome)
+    def _record_rejection(self, endpoint: Endpoint, outcome: str, why: str) -> None:
+        self._metrics.refused(endpoint.path, outcome)
         self._log(
             "refused", method=endpoint.method, endpoint=endpoint.path, outcome=outcome, message=why
         )
@@ -234,7 +234,9 @@ class RequestMiddleware:
         """Return a route without a timeout or request log, for probes and metrics."""
 
         def refuse(why: str, status: int) -> HttpResponse:
-            return as_problem(why, status, lambda outcome: self._refused(endpoint, outcome, why))
+            return as_problem(
+                why, status, lambda outcome: self._record_rejection(endpoint, outcome, why)
+            )
 
         return Route(endpoint=endpoint, answer=answer, refuse=refuse)
 

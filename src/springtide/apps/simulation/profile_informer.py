@@ -39,16 +39,16 @@ class ProfileInformer:
         self._learn = learn
         self._log = log
         self._profiles: dict[str, DeviceProfile] = {}
-        self._told: tuple[DeviceProfile, ...] | None = None
+        self._published: tuple[DeviceProfile, ...] | None = None
         self._is_whole = False
         self.fault = ""
 
     async def run(self, follow: WatchProfiles) -> Never:
         """Watch until cancelled."""
-        await follow(_PROFILE, self._hear)
+        await follow(_PROFILE, self._on_change)
         raise AssertionError("watches run until cancelled")
 
-    async def _hear(self, change: InformerEvent[StoredProfile]) -> None:
+    async def _on_change(self, change: InformerEvent[StoredProfile]) -> None:
         match change:
             case Added(record=stored) | Updated(record=stored):
                 self._take(stored)
@@ -68,7 +68,7 @@ class ProfileInformer:
                 self.fault = ""
             case _:
                 assert_never(change)
-        await self._tell()
+        await self._publish()
 
     def _take(self, stored: StoredProfile) -> None:
         if stored.profile is None:
@@ -80,9 +80,9 @@ class ProfileInformer:
         self._profiles.pop(name, None)
         self._log("skipped", is_fault=True, kind=_NAME, object=name, message=why)
 
-    async def _tell(self) -> None:
+    async def _publish(self) -> None:
         """Publish the profiles after the initial sync and after each effective change."""
         profiles = tuple(self._profiles[name] for name in sorted(self._profiles))
-        if self._is_whole and profiles != self._told:
-            self._told = profiles
+        if self._is_whole and profiles != self._published:
+            self._published = profiles
             await self._learn(profiles)

@@ -107,7 +107,7 @@ class _PodExplainer:
     """Explains pods, caching the result per pod class and state."""
 
     def __init__(self, stage: ClusterState, request: WhyRequest, clock: Clock) -> None:
-        self._stage = stage
+        self._state = stage
         self._request = request
         self._overlay = Overlay(stage.picture.ledger)
         self._scene = ExplainInput(
@@ -124,23 +124,23 @@ class _PodExplainer:
 
     def answer(self, who: SelectedPod) -> PodWhy:
         if who.state not in _EVALUATED_STATES:
-            return describe_inactive(who, self._stage, is_well=who.state in _SCHEDULED_STATES)
-        return self._told(who).about(who, self._gangs.of(who.pod))
+            return describe_inactive(who, self._state, is_well=who.state in _SCHEDULED_STATES)
+        return self._explain_selected(who).about(who, self._gangs.of(who.pod))
 
-    def _told(self, who: SelectedPod) -> ClassExplanation:
+    def _explain_selected(self, who: SelectedPod) -> ClassExplanation:
         if who.pod.uid in self._overlay.ledger.holdings:
             # A nominated pod must not compete with its own reservation.
             with self._overlay.trial():
                 self._overlay.release(who.pod.uid)
                 return self._explained(who)
-        key = (self._stage.classifier.classify(who.pod), who.state)
+        key = (self._state.classifier.classify(who.pod), who.state)
         if key not in self._known:
             self._known[key] = self._explained(who)
         return self._known[key]
 
     def _explained(self, who: SelectedPod) -> ClassExplanation:
         found = explain(who.pod, self._scene)
-        stage = self._stage
+        stage = self._state
         return compose_explanation(
             who.pod,
             found,
@@ -156,10 +156,10 @@ class _PodExplainer:
         there = ExistingRows(
             overlay=self._overlay,
             below=self._overlay.ledger.count,
-            evictable=self._stage.picture.evictable,
+            evictable=self._state.picture.evictable,
         )
         return failed_scheduling_message(
-            pod, found.pod_class, tables=self._stage.tables, there=there
+            pod, found.pod_class, tables=self._state.tables, there=there
         )
 
 

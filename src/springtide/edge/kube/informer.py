@@ -188,7 +188,7 @@ class Informer(Generic[T]):
                 await self._resumed()
                 for one in each:
                     is_silent = False
-                    await self._hear(one)
+                    await self._on_change(one)
         if is_silent and clock.monotonic_s() - started_s < _WATCH_S_SHORTEST:
             raise ConnectionLostError(
                 f"The API server closed the watch of {self._path} immediately. Check its health."
@@ -211,7 +211,7 @@ class Informer(Generic[T]):
                 f"The resource version of {self._path} went back to {page.version}. Listing it again."
             )
 
-    async def _hear(self, received: WatchEvent) -> None:
+    async def _on_change(self, received: WatchEvent) -> None:
         header = await self._header(received.object)
         if header is None or _is_old(received.type, header.resource_version, self._position):
             return

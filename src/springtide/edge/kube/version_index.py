@@ -38,16 +38,16 @@ class VersionIndex:
     """The delivered and the undecodable versions, by key."""
 
     def __init__(self) -> None:
-        self._told: dict[str, tuple[str, str]] = {}
+        self._delivered: dict[str, tuple[str, str]] = {}
         self._skipped: dict[str, tuple[str, str]] = {}
 
     def __len__(self) -> int:
-        return len(self._told)
+        return len(self._delivered)
 
     def news(self, header: ObjectHeader, key: str) -> VersionDelta:
         """Compare an observed version with the index."""
         now = (header.uid, header.resource_version)
-        before = self._told.get(key)
+        before = self._delivered.get(key)
         if now in (before, self._skipped.get(key)):
             return VersionDelta.NOTHING
         if before is None:
@@ -56,7 +56,7 @@ class VersionIndex:
 
     def tell(self, header: ObjectHeader, key: str) -> None:
         """Record a delivered version."""
-        self._told[key] = (header.uid, header.resource_version)
+        self._delivered[key] = (header.uid, header.resource_version)
         self._skipped.pop(key, None)
 
     def skip(self, header: ObjectHeader, key: str) -> None:
@@ -66,9 +66,9 @@ class VersionIndex:
     def forget(self, key: str) -> str | None:
         """Remove an object; return its UID if it was delivered."""
         self._skipped.pop(key, None)
-        delivered = self._told.pop(key, None)
+        delivered = self._delivered.pop(key, None)
         return None if delivered is None else delivered[0]
 
     def beyond(self, listed: set[str]) -> Iterator[str]:
         """Yield the keys missing from `listed`. Calling `forget` meanwhile is safe."""
-        yield from [key for key in (*self._told, *self._skipped) if key not in listed]
+        yield from [key for key in (*self._delivered, *self._skipped) if key not in listed]

@@ -77,8 +77,8 @@ class HttpApplication:
         self._routes = routes
         self._budget = budget
         self._guard = guard
-        self._tell_bug = tell_bug
-        self._refuse = refuse
+        self._log_exception = tell_bug
+        self._error_response = refuse
 
     async def __call__(
         self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
@@ -107,9 +107,11 @@ class HttpApplication:
 
     def _missing(self, found: RouteMatch | None) -> HttpResponse:
         if found is None:
-            return self._refuse("Path not found.", 404)
+            return self._error_response("Path not found.", 404)
         text = f"Method not allowed; use {found.allowed}."
-        return replace(self._refuse(text, 405), headers=((b"allow", found.allowed.encode()),))
+        return replace(
+            self._error_response(text, 405), headers=((b"allow", found.allowed.encode()),)
+        )
 
     async def _called(
         self, route: Route, asked: HttpRequest, reading: Awaitable[bytes | bytearray]
@@ -128,14 +130,14 @@ class HttpApplication:
         try:
             return await self._guard(route, asked)
         except Exception as error:  # noqa: BLE001 - the top of a request
-            self._tell_bug(asked.path, error)
+            self._log_exception(asked.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
     async def _answered(self, route: Route, asked: HttpRequest) -> HttpResponse:
         try:
             return await route.answer(asked)
         except Exception as error:  # noqa: BLE001 - the top of a request
-            self._tell_bug(asked.path, error)
+            self._log_exception(asked.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
 

@@ -45,7 +45,7 @@ class ConnectionLimiter:
         """Accept connections until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
-            await self._room()
+            await self._wait_for_slot()
             try:
                 client, _ = await loop.sock_accept(self._listening)
             except ConnectionAbortedError:
@@ -65,7 +65,7 @@ class ConnectionLimiter:
         for each in self._meeting:
             each.cancel()
 
-    async def _room(self) -> None:
+    async def _wait_for_slot(self) -> None:
         while len(self._inside) >= self._house.connections_max:
             self._left.clear()
             self._house.make_room()

@@ -26,7 +26,7 @@ class BoundedProtocol(HttpToolsProtocol):
         self._sent_bytes = 0
         self._fields_bytes = 0
         self._is_in_head = False
-        self._has_asked = False
+        self._has_request = False
         self._patience: asyncio.TimerHandle | None = None
 
     @property
@@ -67,7 +67,7 @@ class BoundedProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._is_in_head = False
-        self._has_asked = True
+        self._has_request = True
         self._stop_waiting()
         super().on_headers_complete()
 
@@ -84,7 +84,7 @@ class BoundedProtocol(HttpToolsProtocol):
             raise ValueError("The request headers are too large.")
 
     def _is_answered(self) -> bool:
-        return not self._is_in_head and (not self._has_asked or self.cycle.response_complete)
+        return not self._is_in_head and (not self._has_request or self.cycle.response_complete)
 
     def _await_head(self) -> None:
         self._patience = self.loop.call_later(self._head_s_max, self._give_up)

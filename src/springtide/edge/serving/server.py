@@ -73,11 +73,11 @@ class _Server(uvicorn.Server):
     """A uvicorn server that accepts through a `ConnectionLimiter`."""
 
     def __init__(self, config: uvicorn.Config, *, connections_max: int, head_s_max: float) -> None:
-        self._told = asyncio.Event()
+        self._exit_requested = asyncio.Event()
         super().__init__(config)
         self._connections_max = connections_max
         self._head_s_max = head_s_max
-        self._doors: list[ConnectionLimiter] = []
+        self._limiters: list[ConnectionLimiter] = []
         self._admitting: list[asyncio.Task[Never]] = []
 
     @contextmanager
@@ -87,29 +87,29 @@ class _Server(uvicorn.Server):
 
     @property
     def should_exit(self) -> bool:
-        return self._told.is_set()
+        return self._exit_requested.is_set()
 
     @should_exit.setter
     def should_exit(self, is_told: bool) -> None:
-        (self._told.set if is_told else self._told.clear)()
+        (self._exit_requested.set if is_told else self._exit_requested.clear)()
 
     async def main_loop(self) -> None:
         """Tick once per second; uvicorn's ten ticks dominate the CPU use of an idle server."""
         while not await self.on_tick(0):
             with suppress(TimeoutError):
                 async with asyncio.timeout(TICK_S):
-                    await self._told.wait()
+                    await self._exit_requested.wait()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         options = AcceptOptions(
             meet=self._meet,
-            make_room=self._make_room,
+            make_room=self._close_idle,
             connections_max=self._connections_max,
             handshake_s_max=self._head_s_max,
             tls=self.config.ssl,
         )
-        self._doors = [ConnectionLimiter(each, options) for each in sockets or ()]
-        self._admitting = [asyncio.create_task(each.admit()) for each in self._doors]
+        self._limiters = [ConnectionLimiter(each, options) for each in sockets or ()]
+        self._admitting = [asyncio.create_task(each.admit()) for each in self._limiters]
         self.servers = []
         self.started = True
 
@@ -118,7 +118,7 @@ class _Server(uvicorn.Server):
         for task in self._admitting:
             task.cancel()
         await asyncio.gather(*self._admitting, return_exceptions=True)
-        for limiter in self._doors:
+        for limiter in self._limiters:
             limiter.close()
         await super().shutdown(sockets)
 
@@ -131,7 +131,7 @@ class _Server(uvicorn.Server):
             leave=leave,
         )
 
-    def _make_room(self) -> None:
+    def _close_idle(self) -> None:
         idle = [
             (each.rests_until_s, each)
             for each in self.server_state.connections

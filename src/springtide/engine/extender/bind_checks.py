@@ -13,7 +13,7 @@ class BindChecks:
     def __init__(
         self, tracking: PodTracker, holders: AllocationStore, *, leads: Callable[[], bool]
     ) -> None:
-        self._tracking = tracking
+        self._reservations = tracking
         self._holders = holders
         self._leads = leads
 
@@ -22,7 +22,7 @@ class BindChecks:
 
         The name alone cannot decide: all profiles of a kube-scheduler share its extenders.
         """
-        is_filtered = pod.uid in self._tracking.filtered
+        is_filtered = pod.uid in self._reservations.filtered
         if is_filtered or scheduler_name in {"", pod.spec.scheduler_name}:
             return ""
         return (
@@ -32,7 +32,7 @@ class BindChecks:
 
     def unreserved(self, pod: Pod, node: str) -> str:
         """Return an error unless the pod has a reservation on this node."""
-        reserved = self._tracking.reservations.get(pod.uid)
+        reserved = self._reservations.reservations.get(pod.uid)
         if reserved is None:
             return f"pod {pod.key} has no devices reserved on node {node}; it will be rescheduled"
         if reserved.node != node:
@@ -44,7 +44,7 @@ class BindChecks:
 
     def outdated(self, uid: str) -> str:
         """Return an error if an unwritten reservation is no longer valid."""
-        reserved = self._tracking.reservations.get(uid)
+        reserved = self._reservations.reservations.get(uid)
         if reserved is None or not reserved.is_unwritten:
             return ""
         if not self._leads():

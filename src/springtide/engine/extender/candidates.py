@@ -26,13 +26,13 @@ class NodeCandidates:
     """Evaluates nodes for pods that request devices and hold none."""
 
     def __init__(self, choosing: NodePicker, tracking: PodTracker) -> None:
-        self._choosing = choosing
-        self._tracking = tracking
+        self._selector = choosing
+        self._reservations = tracking
 
     def taking(self, pod_class: PodClass, names: Sequence[str]) -> tuple[str, ...]:
         """Return the feasible nodes, in request order."""
-        self._choosing.consider(pod_class)
-        tables, rows = self._choosing.tables, self._choosing.rows_of(names)
+        self._selector.consider(pod_class)
+        tables, rows = self._selector.tables, self._selector.rows_of(names)
         table = tables.table(pod_class)
         rows = rows[table.rank.take(rows) > -np.inf]
         while len(rows):
@@ -41,26 +41,26 @@ class NodeCandidates:
             rows = rows[table.rank.take(rows) > -np.inf]
             if table.proved.take(rows).any():
                 break
-        node_names = self._choosing.ledger.names
+        node_names = self._selector.ledger.names
         return tuple(node_names[row] for row in rows.tolist())
 
     def scores(self, pod_class: PodClass, names: Sequence[str], *, most: int) -> dict[str, int]:
         """Score the nodes from 0 to `most`, which only the best nodes get."""
-        ledger, rows = self._choosing.ledger, self._choosing.rows_of(names)
-        rank = self._choosing.tables.table(pod_class).rank.take(rows)
+        ledger, rows = self._selector.ledger, self._selector.rows_of(names)
+        rank = self._selector.tables.table(pod_class).rank.take(rows)
         fits = rank > -np.inf
         scores = np.zeros(ledger.count + 1, np.int64)
         scores[rows[fits]] = _scale(rank[fits], most)
-        places = self._choosing.places_of(names)
+        places = self._selector.places_of(names)
         return dict(zip(names, scores[places].tolist(), strict=True))
 
     def reserve(self, pod: Pod, pod_class: PodClass, node: str, *, now_s: float) -> str:
         """Reserve devices for the bind to write; return an error if they do not fit."""
-        self._tracking.release(pod, now_s=now_s)
-        row = self._choosing.ledger.rows.get(node)
-        placed = None if row is None else self._choosing.tables.place(pod_class, row)
+        self._reservations.release(pod, now_s=now_s)
+        row = self._selector.ledger.rows.get(node)
+        placed = None if row is None else self._selector.tables.place(pod_class, row)
         if isinstance(placed, Placement):
-            self._tracking.reserve(pod, node, placed.allocations, now_s=now_s)
+            self._reservations.reserve(pod, node, placed.allocations, now_s=now_s)
             return ""
         reason = NODE_UNREGISTERED if placed is None else placed.text
         return f"node {node} cannot fit pod {pod.key} ({reason}); it will be rescheduled"

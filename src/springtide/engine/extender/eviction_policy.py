@@ -20,7 +20,7 @@ class EvictionPolicy:
     def __init__(
         self, tracking: PodTracker, holders: AllocationStore, settings: DeviceSchedulerSettings
     ) -> None:
-        self._tracking = tracking
+        self._reservations = tracking
         self._bound = tracking.bound
         self._holders = holders
         self._is_enabled = settings.evicts
@@ -35,7 +35,7 @@ class EvictionPolicy:
 
     def is_confirmed(self, pod: Pod) -> bool:
         """Return whether the informer has delivered the pod: a filter call alone evicts nothing."""
-        return self._tracking.is_watched(pod.uid)
+        return self._reservations.is_watched(pod.uid)
 
     def lowest_priority(self) -> float:
         """Return the lowest priority of any pod that holds devices."""

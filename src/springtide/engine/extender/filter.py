@@ -28,8 +28,8 @@ class DeviceFilter:
     ) -> None:
         """With `offering`, return all feasible nodes instead of choosing one."""
         self._families = families
-        self._choosing = choosing
-        self._tracking = tracking
+        self._selector = choosing
+        self._reservations = tracking
         self._offering = offering
 
     def answer(
@@ -40,31 +40,31 @@ class DeviceFilter:
             return self._senseless(pod, names)
         if self._offering is not None:
             return self._offered(pod, pod_class, names, self._offering)
-        placement = self._choosing.best(pod_class, names)
+        placement = self._selector.best(pod_class, names)
         if placement is None:
-            return self._refused(pod, self._choosing.refusals(pod_class, names), len(names))
-        recorded = self._told(pod, pod_class, placement, names)
-        node = self._choosing.ledger.names[placement.row]
-        patch = self._tracking.reserve(pod, node, placement.allocations, now_s=now_s)
+            return self._reject(pod, self._selector.refusals(pod_class, names), len(names))
+        recorded = self._success_event(pod, pod_class, placement, names)
+        node = self._selector.ledger.names[placement.row]
+        patch = self._reservations.reserve(pod, node, placement.allocations, now_s=now_s)
         return FilterDecision(node=node, patch=patch, events=(recorded,))
 
     def reject(self, pod: Pod, names: Sequence[str], reason: str) -> FilterDecision:
-        return self._refused(pod, dict.fromkeys(names, reason), len(names))
+        return self._reject(pod, dict.fromkeys(names, reason), len(names))
 
     def _offered(
         self, pod: Pod, pod_class: PodClass, names: Sequence[str], offering: NodeCandidates
     ) -> FilterDecision:
         nodes = offering.taking(pod_class, names)
         if not nodes:
-            return self._refused(pod, self._choosing.refusals(pod_class, names), len(names))
+            return self._reject(pod, self._selector.refusals(pod_class, names), len(names))
         # Remove the annotations of an earlier attempt before the bind writes new ones.
-        return FilterDecision(nodes=nodes, patch=self._tracking.clearing(pod))
+        return FilterDecision(nodes=nodes, patch=self._reservations.clearing(pod))
 
-    def _told(
+    def _success_event(
         self, pod: Pod, pod_class: PodClass, placement: Placement, names: Sequence[str]
     ) -> RecordEvent:
-        node_names = self._choosing.ledger.names
-        fits, best = self._choosing.fitting(pod_class, names, placement.row, most=events.NAMES_MAX)
+        node_names = self._selector.ledger.names
+        fits, best = self._selector.fitting(pod_class, names, placement.row, most=events.NAMES_MAX)
         named = [node_names[row] for row in best.rows.tolist()]
         # The sign only encodes the policy's direction.
         scores = list(zip(named, map(abs, best.scores), strict=True))
@@ -72,20 +72,20 @@ class DeviceFilter:
             pod, node_names[placement.row], scores, asked=len(names), fits=fits
         )
 
-    def _refused(self, pod: Pod, refusals: Mapping[str, str], asked: int) -> FilterDecision:
+    def _reject(self, pod: Pod, refusals: Mapping[str, str], asked: int) -> FilterDecision:
         recorded = events.no_node_fits(pod, refusals, asked=asked)
-        return FilterDecision(refusals=refusals, events=(*self._tracking.clear(pod), *recorded))
+        return FilterDecision(refusals=refusals, events=(*self._reservations.clear(pod), *recorded))
 
     def _senseless(self, pod: Pod, names: Sequence[str]) -> FilterDecision:
         """Reject a pod whose device requests are invalid."""
-        rejection = self._refusal(pod)
+        rejection = self._rejection(pod)
         if not rejection.is_fault:
             return self.reject(pod, names, rejection.text)
         error = f"calcScore failed {rejection.text} for pod {pod.name}"
         recorded = events.filtering_failed(pod, error)
-        return FilterDecision(error=error, events=(*self._tracking.clear(pod), recorded))
+        return FilterDecision(error=error, events=(*self._reservations.clear(pod), recorded))
 
-    def _refusal(self, pod: Pod) -> Rejection:
+    def _rejection(self, pod: Pod) -> Rejection:
         """Parse the request again, so that the error has the pod's own container names."""
         results = (family.ask(pod) for family in self._families.values())
         return next(result for result in results if isinstance(result, Rejection))

@@ -99,7 +99,7 @@ class NodeCache:
         patch: dict[str, str | None] = {}
         deadlines: list[float] = []
         for family, kind in self._kinds():
-            health = self._judged(known, family, kind, now_s=now_s)
+            health = self._check_health(known, family, kind, now_s=now_s)
             if health is None:
                 continue
             needs_handshake, until_s = health
@@ -118,7 +118,7 @@ class NodeCache:
             (family, kind) for family in self._families.values() for kind in family.registrations()
         )
 
-    def _judged(
+    def _check_health(
         self, entry: CachedNode, family: DeviceFamily, kind: DeviceRegistration, *, now_s: float
     ) -> tuple[bool, float | None] | None:
         """Check one device kind; return whether to request a handshake, and when to recheck."""

@@ -45,7 +45,7 @@ class PodRetries:
     def __init__(
         self, choosing: NodePicker, classes: DeviceClassifier, nominations: Nominations
     ) -> None:
-        self._choosing = choosing
+        self._selector = choosing
         self._ledger = choosing.ledger
         self._classes = classes
         self._nominations = nominations
@@ -54,7 +54,7 @@ class PodRetries:
     def add(self, pod: Pod, names: Sequence[str]) -> None:
         """Record that all of these nodes rejected the pod."""
         mask = np.zeros(self._ledger.count, np.bool_)
-        mask[self._choosing.rows_of(names)] = True
+        mask[self._selector.rows_of(names)] = True
         self._rejected[pod.uid] = _Rejection(
             pod=pod, candidates=np.packbits(mask).tobytes(), layout=self._ledger.named
         )
@@ -80,10 +80,10 @@ class PodRetries:
         rows, pod_class = self.candidates(pod.uid), self._classes.of(pod)
         if rows is None:
             rows = np.arange(self._ledger.count)
-        if not self._choosing.fits(pod_class, rows):
+        if not self._selector.fits(pod_class, rows):
             return False
         with self._nominations.applied_to(pod):
-            return self._choosing.fits(pod_class, rows)
+            return self._selector.fits(pod_class, rows)
 
     def wake(self, *, now_s: float) -> Commands:
         """Return patches for pods that fit now, highest priority first.

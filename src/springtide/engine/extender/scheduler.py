@@ -110,7 +110,7 @@ class DeviceScheduler:
         """Handle a node add or update; `version` is its resource version."""
         wanted = self.stock.see(node, version=version, now_s=now_s)
         progress = self._queues.lock_seen(node.name, now_s=now_s)
-        return (*self._asking(node.name, wanted), *self._went_on(progress))
+        return (*self._patch_node(node.name, wanted), *self._went_on(progress))
 
     def node_gone(self, name: str, *, now_s: float) -> Commands:
         self.stock.forget(name)
@@ -144,14 +144,14 @@ class DeviceScheduler:
     def lead(self, *, is_leading: bool, now_s: float) -> Commands:
         """Handle a change of leadership."""
         self.is_leading = is_leading
-        return self._judged_again(self.stock.all(), now_s=now_s) if is_leading else ()
+        return self._recheck_health(self.stock.all(), now_s=now_s) if is_leading else ()
 
     def tick(self, *, now_s: float) -> Commands:
         """Process timeouts. Call about once a second; the interval is their resolution."""
         changes = self.ledger.changes
         if changes.position - changes.start > LOG_MAX:
             changes.forget(changes.position - LOG_KEPT)
-        handshakes = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
+        handshakes = self._recheck_health(self.stock.overdue(now_s), now_s=now_s)
         expired = self._led(self.tracking.expire(now_s=now_s))
         binds = self._went_on(self._queues.pass_time(now_s=now_s))
         commands = (*handshakes, *expired, *binds, *self.tracking.lookups(now_s=now_s))
@@ -223,14 +223,14 @@ class DeviceScheduler:
             return (AnswerBind(uid=uid, error=f"pod {pod.key} is already being bound"),)
         if node not in self.stock:
             event = events.binding_failed(pod, f"failed to get node {node}")
-            return self._refused(pod, f'node "{node}" not found', event)
-        has_devices, locks = self._asks_devices(pod), self._locks_of(pod)
+            return self._fail_bind(pod, f'node "{node}" not found', event)
+        has_devices, locks = self._requests_devices(pod), self._locks_of(pod)
         error = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
         if has_devices and not locks:
             # Other binds are checked once they hold their locks.
             error = error or self._objecting.outdated(uid)
         if error:
-            return self._refused(pod, error, events.binding_failed(pod, error))
+            return self._fail_bind(pod, error, events.binding_failed(pod, error))
         writes = self.tracking.begin_binding(uid) if has_devices else None
         wait_s = self.settings.lock_wait_s if pod.gang_links else self.settings.single_wait_s
         bind = BindState(
@@ -288,7 +288,7 @@ class DeviceScheduler:
     def _is_allocating(self, owner: LockOwner, node: str) -> bool:
         return self.tracking.is_allocating(self._names.get(owner, ""), node)
 
-    def _asks_devices(self, pod: Pod) -> bool:
+    def _requests_devices(self, pod: Pod) -> bool:
         pod_class = self.class_of(pod)
         return bool(pod_class.asks) or pod_class.refusal is not None
 
@@ -318,7 +318,7 @@ class DeviceScheduler:
         with self.nominations.applied_to(pod):
             return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
 
-    def _refused(self, pod: Pod, error: str, event: Command) -> Commands:
+    def _fail_bind(self, pod: Pod, error: str, event: Command) -> Commands:
         """Fail a bind before it starts, and release its reservation."""
         withdrawn = self.tracking.withdraw(pod.uid)
         return (event, *self._led(withdrawn), AnswerBind(uid=pod.uid, error=error))
@@ -383,12 +383,12 @@ class DeviceScheduler:
     def _led(self, commands: Commands) -> Commands:
         return commands if self.is_leading else ()
 
-    def _asking(self, name: str, wanted: Mapping[str, str | None]) -> Commands:
+    def _patch_node(self, name: str, wanted: Mapping[str, str | None]) -> Commands:
         return self._led((PatchNode(name=name, annotations=wanted),) if wanted else ())
 
-    def _judged_again(self, nodes: Sequence[CachedNode], *, now_s: float) -> Commands:
+    def _recheck_health(self, nodes: Sequence[CachedNode], *, now_s: float) -> Commands:
         return tuple(
             command
             for known in nodes
-            for command in self._asking(known.node.name, self.stock.judge(known, now_s=now_s))
+            for command in self._patch_node(known.node.name, self.stock.judge(known, now_s=now_s))
         )

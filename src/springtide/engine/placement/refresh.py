@@ -41,7 +41,7 @@ class TableRefresher:
     """Evaluates the rows of class tables."""
 
     def __init__(self, grounds: PlacementContext) -> None:
-        self._grounds = grounds
+        self._context = grounds
         self._ledger = grounds.ledger
         self._families = grounds.families
 
@@ -51,7 +51,7 @@ class TableRefresher:
         seen, table.position = table.position, ledger.changes.position
         if seen == table.position and table.is_scored:
             return
-        framework = self._grounds.framework_of(table.pod_class)
+        framework = self._context.framework_of(table.pod_class)
         if len(table.code) < len(ledger.born):
             table.grow(len(ledger.born))
         ask, prepared = table.pod_class.framework, table.prepared
@@ -72,7 +72,7 @@ class TableRefresher:
 
     def bind(self, table: ClassTable) -> bool:
         """Apply the remaining quota to the table's requests; return whether they changed."""
-        asks = self._grounds.asks_of(table.pod_class)
+        asks = self._context.asks_of(table.pod_class)
         if asks == table.asks and len(table.screens) == len(asks):
             return False
         table.asks, table.screens = asks, tuple(map(self._screen, asks))
@@ -92,7 +92,7 @@ class TableRefresher:
 
     def _refresh_rows(self, table: ClassTable, seen: int, *, whole: bool) -> None:
         """Reevaluate the rows changed since log position `seen`, or all rows."""
-        ledger, framework = self._ledger, self._grounds.framework_of(table.pod_class)
+        ledger, framework = self._ledger, self._context.framework_of(table.pod_class)
         if seen < 0:
             table.agreed[:] = False
             self._evaluate_nodes(table, np.arange(ledger.count))
@@ -113,7 +113,7 @@ class TableRefresher:
 
     def _evaluate_nodes(self, table: ClassTable, rows: Rows) -> None:
         """Evaluate new rows, and mark the rejections that no placement can change."""
-        framework = self._grounds.framework_of(table.pod_class)
+        framework = self._context.framework_of(table.pod_class)
         self._evaluate(table, rows, evaluate=framework.evaluate_node)
         table.settled[rows] = framework.is_settled(table.code.take(rows))
         table.has_settled = bool(table.settled[: self._ledger.count].any())
@@ -124,7 +124,7 @@ class TableRefresher:
         rows = np.flatnonzero((code == FITS) | (code > prepared.cluster_checks[0][0]))
         if not len(rows):
             return
-        framework = self._grounds.framework_of(table.pod_class)
+        framework = self._context.framework_of(table.pod_class)
         results = framework.evaluate_cluster(prepared, self._ledger, rows)
         own = table.code[rows]
         overruled = (results.rule != PASSES) & ((own == FITS) | (own > results.rule))
@@ -205,7 +205,7 @@ class TableRefresher:
             return table.policy.scores(table.pod_class, ledger, rows)
         if not asks:
             return np.zeros(len(rows), np.float32)
-        if self._grounds.is_strict:
+        if self._context.is_strict:
             return self._strict_scores(asks, rows)
         columns = ledger.devices[asks[-1].family]
         family = self._families[columns.family]
@@ -231,9 +231,9 @@ class TableRefresher:
         for index, ask in enumerate(table.asks):
             own = rows[(table.family[rows] == index) & self._ledger.is_registered(ask.family, rows)]
             if len(own):
-                self._tell(table, ask, own)
+                self._update_family(table, ask, own)
 
-    def _tell(self, table: ClassTable, ask: PodDeviceRequest, rows: Rows) -> None:
+    def _update_family(self, table: ClassTable, ask: PodDeviceRequest, rows: Rows) -> None:
         columns = self._ledger.devices[ask.family]
         results = self._families[ask.family].evaluate(ask, columns, rows)
         is_short = table.code[rows] == DEVICES

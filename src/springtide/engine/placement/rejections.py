@@ -31,7 +31,7 @@ class RejectionBuilder:
     """Builds rejections from tables that are current and have their device codes."""
 
     def __init__(self, grounds: PlacementContext, exact: ExactFit) -> None:
-        self._grounds = grounds
+        self._context = grounds
         self._exact = exact
 
     def of(self, table: ClassTable, row: int) -> Rejection:
@@ -49,7 +49,7 @@ class RejectionBuilder:
                 return self._by_devices(table, ask, row)
             case _:
                 assert table.prepared is not None
-                return self._grounds.framework_of(table.pod_class).refusal(
+                return self._context.framework_of(table.pod_class).refusal(
                     table.prepared, code, int(table.detail[row]), bool(table.unresolvable[row])
                 )
 
@@ -62,14 +62,14 @@ class RejectionBuilder:
 
     def _by_devices(self, table: ClassTable, ask: PodDeviceRequest, row: int) -> Rejection:
         code = int(table.code[row])
-        columns = self._grounds.ledger.devices.get(ask.family)
+        columns = self._context.ledger.devices.get(ask.family)
         if code == UNREGISTERED or columns is None:
             return unregistered(ask.family)
         if code == CLOSED:
             return _closed(columns, row)
         if code == DEVICES:
             width = columns.width
-            family = self._grounds.families[ask.family]
+            family = self._context.families[ask.family]
             return family.refusal(ask, table.device_codes[row, :width])
         result = self._exact.on_row(ask, row)
         assert isinstance(result, Rejection), "evaluate rejected a row that place accepts"

@@ -68,7 +68,7 @@ class ClassTables:
         self._is_kept = is_kept
         self._cells_max = cells_max
         self._tables: OrderedDict[PodClass, ClassTable] = OrderedDict()
-        self._grounds = PlacementContext(
+        self._context = PlacementContext(
             ledger=ledger,
             framework=framework,
             families=families,
@@ -76,16 +76,16 @@ class ClassTables:
             policies=PolicyTable({}) if policies is None else policies,
             is_strict=is_strict,
         )
-        self._refresher = TableRefresher(self._grounds)
-        self._exact = ExactFit(self._grounds, answers_max=answers_max)
-        self._refusals = RejectionBuilder(self._grounds, self._exact)
+        self._refresher = TableRefresher(self._context)
+        self._exact = ExactFit(self._context, answers_max=answers_max)
+        self._rejections = RejectionBuilder(self._context, self._exact)
 
     def framework_of(self, pod_class: PodClass) -> Framework:
-        return self._grounds.framework_of(pod_class)
+        return self._context.framework_of(pod_class)
 
     def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
         """Return the class's device requests, constrained by the remaining quota."""
-        return self._grounds.asks_of(pod_class)
+        return self._context.asks_of(pod_class)
 
     def claims_devices(self, pod_class: PodClass) -> bool:
         """Return whether the class needs a DRA allocation."""
@@ -104,21 +104,21 @@ class ClassTables:
 
     def table(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table, up to date with the ledger."""
-        table = self._judged(pod_class)
+        table = self._refreshed(pod_class)
         if self._extenders is not None and pod_class.appearance:
-            self._ask(table, self._extenders)
+            self._run_extenders(table, self._extenders)
         return table
 
     def ask_ahead(self, classes: Iterable[PodClass]) -> None:
         """Prefetch extender results for these classes in one batch."""
         if self._extenders is None:
             return
-        tables = [self._judged(each) for each in dict.fromkeys(classes) if each.appearance]
+        tables = [self._refreshed(each) for each in dict.fromkeys(classes) if each.appearance]
         self._extenders.learn(
-            [(table.pod_class, self._nodes(self._unasked(table))) for table in tables]
+            [(table.pod_class, self._nodes(self._unchecked_rows(table))) for table in tables]
         )
 
-    def _judged(self, pod_class: PodClass) -> ClassTable:
+    def _refreshed(self, pod_class: PodClass) -> ClassTable:
         """Return the refreshed table without calling extenders."""
         table = self._tables.get(pod_class)
         position = self.ledger.changes.position
@@ -132,7 +132,7 @@ class ClassTables:
         return table
 
     def _new(self, pod_class: PodClass) -> ClassTable:
-        policy = self._grounds.policies.for_nodes(pod_class)
+        policy = self._context.policies.for_nodes(pod_class)
         table = ClassTable(pod_class, len(self.ledger.born), policy=policy)
         self._tables[pod_class] = table
         self._refresher.bind(table)
@@ -234,17 +234,17 @@ class ClassTables:
 
     def refusal(self, pod_class: PodClass, row: int) -> Rejection:
         """Return the rejection of an infeasible row."""
-        return self._refusals.of(self.told(pod_class), row)
+        return self._rejections.of(self.told(pod_class), row)
 
     def histogram(self, pod_class: PodClass, *, below: int) -> list[tuple[Rejection, int]]:
         """Count the first `below` rows by rejection, most frequent first."""
-        found = self._refusals.grouped(self.told(pod_class), below=below).items()
+        found = self._rejections.grouped(self.told(pod_class), below=below).items()
         counts = [(rejection, sum(map(len, groups))) for rejection, groups in found]
         return sorted(counts, key=lambda item: (-item[1], item[0].text))
 
     def refusals(self, pod_class: PodClass, *, below: int) -> dict[Rejection, list[int]]:
         """Group the first `below` rows by rejection, each group in ascending order."""
-        found = self._refusals.grouped(self.told(pod_class), below=below).items()
+        found = self._rejections.grouped(self.told(pod_class), below=below).items()
         return {rejection: np.sort(np.concatenate(groups)).tolist() for rejection, groups in found}
 
     def promising(self, pod_class: PodClass, *, below: int) -> Rows:
@@ -258,12 +258,12 @@ class ClassTables:
 
     # Scheduler extenders
 
-    def _ask(self, table: ClassTable, extenders: ExtenderChain) -> None:
+    def _run_extenders(self, table: ClassTable, extenders: ExtenderChain) -> None:
         """Run the extenders on feasible rows that they have not accepted yet."""
         if table.asked_at == table.position:
             return
         table.asked_at = table.position
-        rows = self._unasked(table)
+        rows = self._unchecked_rows(table)
         if not len(rows):
             return
         results = extenders.answers(table.pod_class, self._nodes(rows))
@@ -273,7 +273,7 @@ class ClassTables:
             else:
                 table.refuse(row, result)
 
-    def _unasked(self, table: ClassTable) -> Rows:
+    def _unchecked_rows(self, table: ClassTable) -> Rows:
         count = self.ledger.count
         return np.flatnonzero((table.code[:count] == FITS) & ~table.agreed[:count])
 

@@ -68,9 +68,9 @@ class ProfileVerifier:
             return ()
         self.roster.settle_contradictions()
         nodes, self.roster.dirty_nodes = self.roster.dirty_nodes | self._due(now_s), set()
-        commands = [each for name in sorted(nodes) for each in self._judge(name, now_s)]
+        commands = [each for name in sorted(nodes) for each in self._verify(name, now_s)]
         profiles, self.roster.dirty_profiles = self.roster.dirty_profiles, set()
-        commands += [each for name in sorted(profiles) for each in self._say(name, now_s)]
+        commands += [each for name in sorted(profiles) for each in self._update_status(name, now_s)]
         self.roster.has_begun = True
         return tuple(commands)
 
@@ -97,7 +97,7 @@ class ProfileVerifier:
             and observed.judgement.due_s <= now_s
         }
 
-    def _judge(self, name: str, now_s: float) -> Iterator[ProfileCommand]:
+    def _verify(self, name: str, now_s: float) -> Iterator[ProfileCommand]:
         observed = self.roster.nodes.get(name)
         if observed is None:
             return
@@ -119,7 +119,7 @@ class ProfileVerifier:
         self.roster.profiles[profile.name].nodes.add(name)
         if before != observed.judgement or was != profile.name:
             self.roster.dirty_profiles.add(profile.name)
-            yield from self._told(observed, profile, before if was == profile.name else None)
+            yield from self._report(observed, profile, before if was == profile.name else None)
         observed.is_old_news = False
         yield from self._tainted(observed, profile, now_s)
 
@@ -131,7 +131,7 @@ class ProfileVerifier:
         elif observed.ready_since_s is None:
             observed.ready_since_s = now_s
 
-    def _told(
+    def _report(
         self, observed: ObservedNode, profile: DeviceProfile, before: NodeVerification | None
     ) -> Iterator[ProfileCommand]:
         """Yield a node event, unless the result was already reported."""
@@ -144,7 +144,7 @@ class ProfileVerifier:
             result.standing,
             result.why,
         )
-        if is_same or (observed.is_old_news and self._is_said(observed, profile.name, reason)):
+        if is_same or (observed.is_old_news and self._is_reported(observed, profile.name, reason)):
             return
         self._count(result)
         yield TellNode(
@@ -162,7 +162,7 @@ class ProfileVerifier:
             for field in {each.field for each in judgement.comparison.differences}:
                 self.differing[field] = self.differing.get(field, 0) + 1
 
-    def _is_said(self, observed: ObservedNode, profile: str, reason: ProfileReason) -> bool:
+    def _is_reported(self, observed: ObservedNode, profile: str, reason: ProfileReason) -> bool:
         """Return whether the profile's status already reflects this node's result."""
         reported = self.roster.profiles[profile].stored.status
         result = observed.judgement
@@ -179,17 +179,17 @@ class ProfileVerifier:
         state = observed.judgement.standing
         if state in MISMATCHED and profile.on_mismatch is OnMismatch.QUARANTINE:
             taint = quarantine_taint(profile.name)
-            if not is_tainted(observed.node.taints) and self._may_ask(observed, now_s):
+            if not is_tainted(observed.node.taints) and self._may_update(observed, now_s):
                 yield Quarantine(node=observed.node.name, uid=observed.node.uid, taint=taint)
         elif state in GOOD or state in MISMATCHED:
             yield from self._release(observed, now_s)
 
     def _release(self, observed: ObservedNode, now_s: float) -> Iterator[ProfileCommand]:
         taint = own_taint(observed.node.taints)
-        if taint is not None and self._may_ask(observed, now_s):
+        if taint is not None and self._may_update(observed, now_s):
             yield Release(node=observed.node.name, uid=observed.node.uid, taint=taint)
 
-    def _may_ask(self, observed: ObservedNode, now_s: float) -> bool:
+    def _may_update(self, observed: ObservedNode, now_s: float) -> bool:
         """Rate-limit taint updates per node, and requeue the node if it is too early."""
         if now_s - observed.asked_s < RETRY_S:
             self.roster.dirty_nodes.add(observed.node.name)
@@ -197,7 +197,7 @@ class ProfileVerifier:
         observed.asked_s = now_s
         return True
 
-    def _say(self, name: str, now_s: float) -> Iterator[ProfileCommand]:
+    def _update_status(self, name: str, now_s: float) -> Iterator[ProfileCommand]:
         cached = self.roster.profiles.get(name)
         if cached is None:
             return

@@ -56,7 +56,7 @@ class BatchPacker:
 
     def onto_added(self, batch: PodBatch) -> Sequence[Pod]:
         """Place pods on the nodes added so far and return those that did not fit."""
-        capacity = self._room(batch, np.arange(self.count), len(batch.pods))
+        capacity = self._free_capacity(batch, np.arange(self.count), len(batch.pods))
         total = self._existing + self.count
         if self._start.template.node.is_unschedulable or not capacity.any():
             return batch.pods
@@ -71,14 +71,14 @@ class BatchPacker:
         """Place pods on the last node, then on new ones; return False at the node limit."""
         if self.count:
             last = self.count - 1
-            taken = int(self._room(batch, np.array([last]), len(pods))[0])
+            taken = int(self._free_capacity(batch, np.array([last]), len(pods))[0])
             self._put(batch, pods[:taken], np.full(taken, last))
             pods = pods[taken:]
             if pods and not self._used[last]:
                 return True
         if not pods:
             return True
-        each = self._room_when_fresh(batch, len(pods))
+        each = self._new_node_capacity(batch, len(pods))
         wanted = -(-len(pods) // each) if each else 1
         granted = limiter.permit(wanted)
         first = self.count
@@ -95,7 +95,7 @@ class BatchPacker:
         """Fill one new node and extrapolate the node count for the remaining pods."""
         if not limiter.permit():
             return False
-        each = self._room_when_fresh(batch, len(pods))
+        each = self._new_node_capacity(batch, len(pods))
         self._add(1)
         self._put(batch, pods[:each], np.full(min(each, len(pods)), self.count - 1))
         if not each:
@@ -140,28 +140,28 @@ class BatchPacker:
                     free[index] -= quantity
         return free, frozenset(ports)
 
-    def _room_when_fresh(self, batch: PodBatch, limit: int) -> int:
+    def _new_node_capacity(self, batch: PodBatch, limit: int) -> int:
         if self._start.verdicts[batch.pod_class] is not None:
             return 0
-        capacity = self._resource_room(batch, self._free_fresh[:, None])
-        capacity = np.minimum(capacity, self._port_room(batch, np.array([self._ports_fresh])))
+        capacity = self._resource_capacity(batch, self._free_fresh[:, None])
+        capacity = np.minimum(capacity, self._port_capacity(batch, np.array([self._ports_fresh])))
         bound = min(limit, int(capacity[0]))
         return len(self._devices.walk(FREE, batch.pod_class, bound)) - 1
 
-    def _room(self, batch: PodBatch, nodes: Indices, limit: int) -> Int64:
+    def _free_capacity(self, batch: PodBatch, nodes: Indices, limit: int) -> Int64:
         """Return how many more pods of the batch fit each node, up to `limit`."""
         if self._start.verdicts[batch.pod_class] is not None or not len(nodes):
             return np.zeros(len(nodes), np.int64)
-        capacity = self._resource_room(batch, self._free[:, nodes])
-        capacity = np.minimum(capacity, self._port_room(batch, self._ports[nodes]))
+        capacity = self._resource_capacity(batch, self._free[:, nodes])
+        capacity = np.minimum(capacity, self._port_capacity(batch, self._ports[nodes]))
         capacity = np.minimum(capacity, limit)
         if batch.pod_class.asks:
             capacity = np.minimum(
-                capacity, self._device_room(batch.pod_class, self._state[nodes], capacity)
+                capacity, self._device_capacity(batch.pod_class, self._state[nodes], capacity)
             )
         return capacity
 
-    def _device_room(self, pod_class: PodClass, states: Indices, capacity: Int64) -> Int64:
+    def _device_capacity(self, pod_class: PodClass, states: Indices, capacity: Int64) -> Int64:
         """Return how many more pods fit each node's devices, up to about `capacity`."""
         found = np.zeros(len(states), np.int64)
         candidates = sorted_unique(states[capacity > 0])
@@ -171,7 +171,7 @@ class BatchPacker:
             found[own] = len(path) - 1
         return found
 
-    def _resource_room(self, batch: PodBatch, free: Int64) -> Int64:
+    def _resource_capacity(self, batch: PodBatch, free: Int64) -> Int64:
         capacity = np.full(free.shape[1], np.iinfo(np.int64).max)
         framework = self._start.tables.framework_of(batch.pod_class)
         for name, quantity in batch.pod_class.amounts:
@@ -185,7 +185,7 @@ class BatchPacker:
                 capacity = np.minimum(capacity, np.maximum(free[index], 0) // quantity)
         return capacity
 
-    def _port_room(self, batch: PodBatch, port_sets: Indices) -> Int64:
+    def _port_capacity(self, batch: PodBatch, port_sets: Indices) -> Int64:
         wanted = batch.pod_class.ports
         if not wanted or not self._start.tables.framework_of(batch.pod_class).judges("NodePorts"):
             return np.full(len(port_sets), np.iinfo(np.int64).max)

@@ -217,7 +217,7 @@ class _Orchestrator:
     def _growths(self, option: ExpansionOption) -> tuple[GroupScaleUp, ...] | None:
         """Return the option's scale-ups, or None if limits defeat an all-or-nothing request."""
         wanted = option.node_count
-        count = min(wanted, self._cluster_room(wanted))
+        count = min(wanted, self._cap_to_cluster_limit(wanted))
         count = self.scene.tracker.allowed(option.template, count).count
         if self.all_or_nothing and count < wanted:
             return None
@@ -226,7 +226,7 @@ class _Orchestrator:
             return None
         return growths
 
-    def _cluster_room(self, wanted: int) -> int:
+    def _cap_to_cluster_limit(self, wanted: int) -> int:
         total_max = self.scene.bounds.nodes_total_max
         return max(0, total_max - self.scene.node_count) if total_max else wanted
 

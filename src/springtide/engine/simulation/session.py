@@ -48,7 +48,7 @@ class SessionEvaluation(msgspec.Struct, frozen=True, kw_only=True):
 class SessionState:
     def __init__(self, sight: NodeInspector, bounds: SimulationBounds) -> None:
         self._sight = sight
-        self._judge = judge = sight.judge
+        self._evaluator = judge = sight.judge
         self._bounds = bounds
         self._ledger = Ledger()
         self._overlay = Overlay(self._ledger)
@@ -80,7 +80,9 @@ class SessionState:
     def uses(self) -> dict[str, list[tuple[str, DeviceView | Rejection]]]:
         """Return the devices and usage of all nodes."""
         return {
-            name: [(family, self._verdicts.devices(row, family)) for family in self._judge.families]
+            name: [
+                (family, self._verdicts.devices(row, family)) for family in self._evaluator.families
+            ]
             for name, row in self._ledger.rows.items()
         }
 
@@ -153,8 +155,8 @@ class SessionState:
 
     def evaluate(self, pod: Pod, names: Sequence[str] | None = None) -> SessionEvaluation:
         """Evaluate a pod on the named nodes, or on all nodes."""
-        pod_class = self._judge.class_of(pod)
-        rows = self._asked(names)
+        pod_class = self._evaluator.class_of(pod)
+        rows = self._requested_rows(names)
         if not pod_class.asks and pod_class.refusal is None:
             return SessionEvaluation(fitting=self._named(rows), refused=())
         fits = self._verdicts.fitting(pod_class, rows)
@@ -162,10 +164,10 @@ class SessionState:
         groups = self._verdicts.refusing(pod_class, rejected_rows) if len(rejected_rows) else ()
         return SessionEvaluation(
             fitting=self._named(rows[fits]),
-            refused=tuple(self._refused(each) for each in groups),
+            refused=tuple(self._rejected_nodes(each) for each in groups),
         )
 
-    def _refused(self, group: RejectedRowSet) -> RejectedNodeSet:
+    def _rejected_nodes(self, group: RejectedRowSet) -> RejectedNodeSet:
         return RejectedNodeSet(
             reason=group.reason,
             is_unresolvable=group.is_unresolvable,
@@ -174,9 +176,9 @@ class SessionState:
 
     def annotations(self, pod: Pod, name: str) -> dict[str, str]:
         """Return the annotations that a pod would get on a node; it must fit there."""
-        result = self._verdicts.answer(self._judge.class_of(pod), self._row(name))
+        result = self._verdicts.answer(self._evaluator.class_of(pod), self._row(name))
         assert isinstance(result, DeviceFit), result
-        return with_node_name(self._judge.annotations(result), name)
+        return with_node_name(self._evaluator.annotations(result), name)
 
     def place(self, pod: Pod, name: str) -> SessionPod | Rejection:
         """Place a pod on a node, or return the rejection."""
@@ -191,7 +193,7 @@ class SessionState:
             raise SimulationTooLargeError(
                 f"the session has reached its limit of {self.pod_count} pods; remove some"
             )
-        result = self._verdicts.answer(self._judge.class_of(pod), row)
+        result = self._verdicts.answer(self._evaluator.class_of(pod), row)
         if isinstance(result, Rejection):
             return result
         with self._step():
@@ -269,14 +271,14 @@ class SessionState:
             raise InvalidOperationError(
                 f"pod {pod.key} with uid {pod.uid} is listed on two nodes; UIDs must be unique"
             )
-        self._must_have_room()
+        self._check_change_limit()
         node = self._ledger.names[row]
         placed = SessionPod(
             uid=pod.uid,
             namespace=pod.namespace,
             name=pod.name,
             node=node,
-            annotations=with_node_name(self._judge.annotations(fit), node),
+            annotations=with_node_name(self._evaluator.annotations(fit), node),
             order=self._placements.next_order(),
         )
         self._overlay.hold(Holding(uid=pod.uid, row=row, shares=fit.shares))
@@ -284,11 +286,11 @@ class SessionState:
         return placed
 
     def _release(self, uid: str) -> SessionPod:
-        self._must_have_room()
+        self._check_change_limit()
         self._overlay.release(uid)
         return self._placements.take(uid)
 
-    def _must_have_room(self) -> None:
+    def _check_change_limit(self) -> None:
         if self._placements.changes >= self._bounds.changes_max:
             raise SimulationTooLargeError(
                 f"{self._placements.changes} changes are in open forks, which is the limit; "
@@ -303,7 +305,7 @@ class SessionState:
             raise InvalidOperationError(f"the session has no node {name}; add it first")
         return row
 
-    def _asked(self, names: Sequence[str] | None) -> Rows:
+    def _requested_rows(self, names: Sequence[str] | None) -> Rows:
         if names is not None:
             return np.array([self._row(name) for name in names], np.intp)
         rows = np.arange(self._ledger.count)
@@ -312,7 +314,7 @@ class SessionState:
         return rows
 
     def _names(self) -> tuple[str, ...]:
-        return self._named(self._asked(None))
+        return self._named(self._requested_rows(None))
 
     def _named(self, rows: Rows) -> tuple[str, ...]:
         names = self._ledger.names

@@ -40,7 +40,7 @@ class SessionTables:
 
     def __init__(self, ledger: Ledger, judge: DeviceEvaluator) -> None:
         self._ledger = ledger
-        self._judge = judge
+        self._evaluator = judge
         self._tables = ClassTables(
             ledger,
             Framework(DEVICES_ONLY),
@@ -52,7 +52,7 @@ class SessionTables:
 
     def answer(self, pod_class: PodClass, row: int) -> DeviceFit | Rejection:
         """Allocate devices on a row, or return the rejection."""
-        return self._judge.answer(pod_class, lambda family: self.devices(row, family))
+        return self._evaluator.answer(pod_class, lambda family: self.devices(row, family))
 
     def devices(self, row: int, family: str) -> DeviceView | Rejection:
         """Return a row's devices of a family, or why they are unavailable."""
@@ -65,7 +65,7 @@ class SessionTables:
                 is_unresolvable=BLOCKED_BY_NODE in closed,
             )
         view = None if columns is None else columns.view(row)
-        return self._judge.unregistered[family] if view is None else view
+        return self._evaluator.unregistered[family] if view is None else view
 
     def fitting(self, pod_class: PodClass, rows: Rows) -> Bool:
         """Return which of these rows are feasible."""
@@ -97,7 +97,9 @@ class SessionTables:
             return is_inexact
         for ask in table.asks:
             columns = self._ledger.devices[ask.family]
-            is_inexact |= ~self._judge.families[ask.family].evaluate(ask, columns, rows).is_exact
+            is_inexact |= (
+                ~self._evaluator.families[ask.family].evaluate(ask, columns, rows).is_exact
+            )
         return is_inexact
 
     def refusing(self, pod_class: PodClass, rows: Rows) -> tuple[RejectedRowSet, ...]:
@@ -124,10 +126,10 @@ class SessionTables:
         unresolvable = np.zeros(len(rows), np.bool_)
         for index, ask in enumerate(pod_class.asks):
             own = codes == index
-            unresolvable[own] = self._refuse_always(ask, rows[own])
+            unresolvable[own] = self._rejects_when_empty(ask, rows[own])
         return unresolvable
 
-    def _refuse_always(self, ask: PodDeviceRequest, rows: Rows) -> Bool:
+    def _rejects_when_empty(self, ask: PodDeviceRequest, rows: Rows) -> Bool:
         """Return which rows would reject one family's request even if they were empty."""
         columns = self._ledger.devices.get(ask.family)
         if columns is None:
@@ -140,7 +142,7 @@ class SessionTables:
         codes = codes.take(rows)
         always = codes < 0
         for code in dict.fromkeys(codes[~always].tolist()):
-            if self._judge.is_hopeless(ask, kinds[code]):
+            if self._evaluator.is_hopeless(ask, kinds[code]):
                 always |= codes == code
         for index, row in enumerate(rows.tolist()) if columns.closed else ():
             closed = columns.closed.get(row)

@@ -122,7 +122,7 @@ class NodeInspector:
             return self._empty_node(self._supplier.supply(node, texts, with_ids=False))
         devices = tuple([each for each in texts if each[0] != PODS_ANNOTATION])
         supply = self._supplier.supply(node, devices)
-        node_pods = self._standing(pods, supply)
+        node_pods = self._node_pods(pods, supply)
         return InspectedNode(
             supply=supply, standing=node_pods, place=self._place(supply, node_pods)
         )
@@ -140,7 +140,7 @@ class NodeInspector:
         created = NodeDeviceState(used_devices(supply, standing))
         return self._places.get(created) or self._places.put(created, created, weight=1)
 
-    def _standing(self, text: str, supply: ResolvedInventory) -> NodePods:
+    def _node_pods(self, text: str, supply: ResolvedInventory) -> NodePods:
         pods = self._read_pods(text)
         if isinstance(pods, str):
             reason = f"device allocation of pods unreadable: {PODS_ANNOTATION}: {pods}"

@@ -112,13 +112,13 @@ class FragmentationMeasure:
         of_gpus = [pod for pod in self._typical if pod.gpus]
         allowed = [pod for pod in of_gpus if not pod.models or model in pod.models]
         found = self._sorted[model, level] = _PodCategories(
-            fitting=tuple(self._ask(pod) for pod in allowed if pod.cpu_milli <= cpu_free),
-            short=tuple(self._ask(pod) for pod in allowed if pod.cpu_milli > cpu_free),
+            fitting=tuple(self._request(pod) for pod in allowed if pod.cpu_milli <= cpu_free),
+            short=tuple(self._request(pod) for pod in allowed if pod.cpu_milli > cpu_free),
             cpu_fitting=tuple(pod.share for pod in of_cpu if pod.cpu_milli <= cpu_free),
             cpu_short=tuple(pod.share for pod in of_cpu if pod.cpu_milli > cpu_free),
             no_access=tuple(pod.share for pod in of_gpus if pod not in allowed),
         )
         return found
 
-    def _ask(self, pod: TypicalPod) -> _GpuRequest:
+    def _request(self, pod: TypicalPod) -> _GpuRequest:
         return _GpuRequest(part=self._parts.index(pod.gpu_milli), gpus=pod.gpus, share=pod.share)

@@ -41,7 +41,7 @@ class DeviceUtility:
         self.width = len(shapes)
         self.weights: Float64 = np.array([shape.weight for shape in shapes], np.float64)
         self.weight = sum(shape.weight for shape in shapes)
-        self._asks = [shape.ask_of(states.family.name) for shape in shapes]
+        self._requests = [shape.ask_of(states.family.name) for shape in shapes]
         self._has_cores: list[bool] = []
         self._counts: Float32 = np.zeros((0, self.width), np.float32)
         self._needs: Float32 = np.zeros((0, self.width), np.float32)
@@ -104,7 +104,7 @@ class DeviceUtility:
 
     def _add_kind(self, kind: int) -> None:
         device = self.states.kinds.values[kind]
-        portions = [self._portion(ask, kind) for ask in self._asks]
+        portions = [self._portion(ask, kind) for ask in self._requests]
         requested = [DevicePortion(count=1) if each is None else each for each in portions]
         self._has_cores.append(any(each.cores for each in requested))
         needs = [

@@ -60,7 +60,7 @@ class NodeUtility:
         if seen == self._position:
             return
         if len(self._codes) < len(ledger.born) or self._codes.shape[1] < columns.width:
-            self._make_room(len(ledger.born), columns.width)
+            self._grow(len(ledger.born), columns.width)
         rows = ledger.changes.since(seen)
         if rows[-1] >= ledger.count:
             rows = rows[rows < ledger.count]
@@ -72,7 +72,7 @@ class NodeUtility:
         useful.learn()
         self._amounts[rows] = useful.amounts.take(codes, axis=0).sum(axis=1)
 
-    def _make_room(self, rows: int, width: int) -> None:
+    def _grow(self, rows: int, width: int) -> None:
         self._codes = grow_array(grow_array(self._codes, rows), width, axis=1)
         self._mix = grow_array(self._mix, rows)
         self._amounts = grow_array(self._amounts, rows)

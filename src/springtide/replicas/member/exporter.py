@@ -75,7 +75,7 @@ class MemberExporter:
         self._snapshot = snapshot
         self.observers = observers
         self.load = load
-        self._calendar = calendar
+        self._wall_clock = calendar
         self.naming = naming or MetricNaming()
         self.reload(settings)
 
@@ -115,7 +115,7 @@ class MemberExporter:
         """Capture the input of a collection."""
         return CollectionInput(
             snapshot=self._snapshot(),
-            now_s=self._calendar.unix_s(),
+            now_s=self._wall_clock.unix_s(),
             answer_ms_max=received_ago_ms_max(self._settings.pull),
             skipped=self.observers.skipped() if self.observers is not None else {},
         )

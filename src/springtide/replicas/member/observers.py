@@ -122,7 +122,11 @@ class Observers:
         found: dict[Labels, float] = {}
         for each in list(self._observers.get(policy, {}).values()):
             try:
-                result = self._last(policy, each) if each.is_blocking else self._ask(policy, each)
+                result = (
+                    self._last(policy, each)
+                    if each.is_blocking
+                    else self._call_observer(policy, each)
+                )
             except _SkippedSampleError as skip:
                 self._skip(policy, str(skip))
                 continue
@@ -133,7 +137,7 @@ class Observers:
                     self._skip(policy, "refused")
         return list(found.items())
 
-    def _ask(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
+    def _call_observer(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
         started_s = self._clock.monotonic_s()
         try:
             result = _read(observer, policy)

@@ -88,10 +88,12 @@ class HttpFilter:
             rejection = self._breaker.refusal or budget.refusal
             if rejection:
                 return [*results, *([ExtenderFailure(text=rejection)] * len(left))]
-            results += self._asked(left[: budget.calls_left(CONCURRENCY_MAX)])
+            results += self._send_batch(left[: budget.calls_left(CONCURRENCY_MAX)])
         return results
 
-    def _asked(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
+    def _send_batch(
+        self, questions: Sequence[ExtenderQuery]
+    ) -> list[ExtenderVerdict | ExtenderFailure]:
         """Send one batch concurrently."""
         budget, clock = self._caller.budget, self._caller.clock
         bodies = [self._body(question) for question in questions]

@@ -207,10 +207,10 @@ class _CardSearch:
         trial = self._trial
         if trial.bound is None:
             return 0
-        grants = [self._asked(each) for each in (*self.picked, position)]
+        grants = [self._requested_grant(each) for each in (*self.picked, position)]
         return 0 if trial.bound.allows(grants) else checks.QUOTA_EXCEEDED
 
-    def _asked(self, position: int) -> DeviceGrant:
+    def _requested_grant(self, position: int) -> DeviceGrant:
         """Return the grant on this card, before rounding up to a MIG profile."""
         device = self._trial.devices[position]
         return DeviceGrant(

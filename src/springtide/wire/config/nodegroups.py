@@ -133,7 +133,7 @@ class _GroupReader:
         self._check_pattern()
         template = self._from_catalog() if entry.instance_type else entry.template
         if not (entry.provider_id_pattern or entry.node_selector or entry.node_names or template):
-            self._refuse((), "the group selects no nodes; add providerIdPattern or nodeSelector.")
+            self._reject((), "the group selects no nodes; add providerIdPattern or nodeSelector.")
         return NodeGroup(
             name=entry.name,
             provider_id_pattern=entry.provider_id_pattern,
@@ -166,7 +166,7 @@ class _GroupReader:
             close = closest_match(entry.instance_type, list(known))
             hint = f' (did you mean "{close}"?)' if close else ""
             reason = f'"{entry.instance_type}" is not in the AWS catalog{hint}; correct it, or use template.capacity instead.'
-            self._refuse(("instanceType",), reason)
+            self._reject(("instanceType",), reason)
         instance, given = known[entry.instance_type], entry.template or TemplateEntry()
         selected = entry.node_selector.match_labels if entry.node_selector else {}
         return msgspec.structs.replace(
@@ -176,24 +176,24 @@ class _GroupReader:
             allocatable={**instance.allocatable(), **given.capacity, **given.allocatable},
         )
 
-    def _refuse(self, field: FieldPath, reason: str) -> None:
+    def _reject(self, field: FieldPath, reason: str) -> None:
         raise self._origin.fault(self._path + field, reason)
 
     def _check_name(self) -> None:
         if not self._entry.name:
-            self._refuse(("name",), "the name is empty; set a group name.")
+            self._reject(("name",), "the name is empty; set a group name.")
 
     def _check_sizes(self) -> None:
         entry = self._entry
         sizes = {"minSize": entry.min_size, "maxSize": entry.max_size, "size": entry.size or 0}
         for field, size in sizes.items():
             if size < 0:
-                self._refuse((field,), f"{size} is negative; use 0 or more.")
+                self._reject((field,), f"{size} is negative; use 0 or more.")
         if entry.min_size > entry.max_size:
             reason = f"{entry.min_size} exceeds maxSize ({entry.max_size}); lower minSize or raise maxSize."
-            self._refuse(("minSize",), reason)
+            self._reject(("minSize",), reason)
         if entry.price is not None and entry.price < 0:
-            self._refuse(
+            self._reject(
                 ("price",), f"{entry.price} is negative; specify the hourly price of a node."
             )
 
@@ -202,7 +202,7 @@ class _GroupReader:
             re.compile(self._entry.provider_id_pattern)
         except re.error as error:
             reason = f"invalid regular expression: {error}; correct it."
-            self._refuse(("providerIdPattern",), reason)
+            self._reject(("providerIdPattern",), reason)
 
     def _template(self, entry: TemplateEntry) -> Node:
         capacity = {PODS: PODS_DEFAULT, **entry.capacity}

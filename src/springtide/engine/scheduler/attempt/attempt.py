@@ -88,7 +88,9 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
 
     def refusals(self) -> list[tuple[Rejection, Rows]]:
         """Return each distinct rejection with its rows in ascending order."""
-        return [(self._told(int(rows[0])), rows) for rows in _group_by_rejection(self.verdicts)]
+        return [
+            (self._rejection(int(rows[0])), rows) for rows in _group_by_rejection(self.verdicts)
+        ]
 
     @property
     def unschedulable_plugins(self) -> tuple[str, ...]:
@@ -109,7 +111,7 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
         after = "" if self.post_filter is None else self.post_filter.message
         return fit_error(len(self.names), counts, self.pre_filter_message, postfilter_message=after)
 
-    def _told(self, row: int) -> Rejection:
+    def _rejection(self, row: int) -> Rejection:
         verdicts = self.verdicts
         return self.framework.refusal(
             self.prepared,

@@ -30,7 +30,7 @@ class ClaimAllocator:
         self.supply = PoolIndex(objects)
         self.classes = classes_by_resource(objects.classes.values())
         self._matching = SelectorCache(selectors)
-        self._judges: dict[Hashable, ClaimsEvaluator] = {}
+        self._evaluators: dict[Hashable, ClaimsEvaluator] = {}
         allocations = (each.allocation for each in objects.claims.values())
         self._usage = ClaimUsage(each for each in allocations if each is not None)
 
@@ -53,12 +53,12 @@ class ClaimAllocator:
     ) -> ClaimsEvaluator:
         """Return the evaluator for these claims and the pod's extended resources."""
         key = (contents, spec if extended else None, extended)
-        cached = self._judges.get(key)
+        cached = self._evaluators.get(key)
         if cached is None:
-            if len(self._judges) >= EVALUATORS_MAX:
-                self._judges.clear()
+            if len(self._evaluators) >= EVALUATORS_MAX:
+                self._evaluators.clear()
             claims = (*wanted, self._behind(spec, extended)) if extended else wanted
-            cached = self._judges[key] = ClaimsEvaluator(claims, self._matching)
+            cached = self._evaluators[key] = ClaimsEvaluator(claims, self._matching)
         return cached
 
     def _behind(self, spec: PodSpec, resources: frozenset[str]) -> PreparedClaim:

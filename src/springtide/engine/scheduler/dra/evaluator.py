@@ -138,15 +138,15 @@ class ClaimsEvaluator:
     def __init__(self, claims: Sequence[PreparedClaim], matching: SelectorCache) -> None:
         self._claims = claims
         self._matching = matching
-        self._words = names_referenced_by(claims)
+        self._referenced_names = names_referenced_by(claims)
         self._known: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
 
     def answer(self, offer: NodePools, usage: UsageOf) -> ClaimsResult:
-        return self._ask(offer, usage).answer if self._claims else ALLOCATABLE
+        return self._lookup(offer, usage).answer if self._claims else ALLOCATABLE
 
     def found(self, offer: NodePools, usage: UsageOf) -> Solution | None:
         """Return the devices chosen on a node, or None if allocation fails."""
-        entry = self._ask(offer, usage)
+        entry = self._lookup(offer, usage)
         if entry.answer.reason:
             return None
         return tuple(tuple(_chosen(pick, offer) for pick in claim) for claim in entry.picks)
@@ -155,8 +155,11 @@ class ClaimsEvaluator:
         """Describe the request that a rejected node cannot satisfy."""
         return describe_shortfall(self._claims, offer.views, usage, self._matching)
 
-    def _ask(self, offer: NodePools, usage: UsageOf) -> _CacheEntry:
-        key = (offer.content(self._words), tuple(usage(each.pool.name) for each in offer.views))
+    def _lookup(self, offer: NodePools, usage: UsageOf) -> _CacheEntry:
+        key = (
+            offer.content(self._referenced_names),
+            tuple(usage(each.pool.name) for each in offer.views),
+        )
         entry = self._known.get(key)
         if entry is None:
             entry = self._search(offer.views, usage)

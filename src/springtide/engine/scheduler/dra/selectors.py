@@ -53,13 +53,13 @@ class SelectorCache:
         seen = (candidate.id[0], attributes, device.capacity, device.allows_multiple)
         cached = self._answers.get((expression, seen))
         if cached is None:
-            cached = self._ask(expression, candidate.facts)
+            cached = self._evaluate(expression, candidate.facts)
             if len(self._answers) >= RESULTS_MAX:
                 self._answers.clear()
             self._answers[expression, seen] = cached
         return cached
 
-    def _ask(self, expression: str, facts: DeviceProperties) -> bool | DeviceSelectorError:
+    def _evaluate(self, expression: str, facts: DeviceProperties) -> bool | DeviceSelectorError:
         try:
             return self._selectors.matches(expression, facts)
         except DeviceSelectorError as error:

@@ -99,7 +99,7 @@ class ClaimsCheck:
     def allocate(self, ledger: Ledger, row: int) -> tuple[HeldClaim, ...] | None:
         """Return the claim allocations on a row, or None if allocation fails."""
         offer = self._offer(ledger, row)
-        found = self._judge(ledger, row).found(offer, self._usage(ledger))
+        found = self._evaluator(ledger, row).found(offer, self._usage(ledger))
         if found is None:
             return None
         allocated = claim_allocations(found, node=ledger.names[row])
@@ -112,7 +112,7 @@ class ClaimsCheck:
         usage = self._usage(ledger)
         if self._search(ledger, row, usage).reason != CANNOT_ALLOCATE:
             return ""
-        return self._judge(ledger, row).shortfall(self._offer(ledger, row), usage)
+        return self._evaluator(ledger, row).shortfall(self._offer(ledger, row), usage)
 
     def _answer(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
         result = self._search(ledger, row, usage)
@@ -123,7 +123,7 @@ class ClaimsCheck:
         return replace(result, score=0) if result.score else result
 
     def _search(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
-        return self._judge(ledger, row).answer(self._offer(ledger, row), usage)
+        return self._evaluator(ledger, row).answer(self._offer(ledger, row), usage)
 
     def _unavailable_at(self, ledger: Ledger, row: int) -> list[str]:
         """Return the claims whose devices the row's node cannot use."""
@@ -132,7 +132,7 @@ class ClaimsCheck:
             key for key, terms in self._placed if not any_term_matches(terms, labels, name=name)
         ]
 
-    def _judge(self, ledger: Ledger, row: int) -> ClaimsEvaluator:
+    def _evaluator(self, ledger: Ledger, row: int) -> ClaimsEvaluator:
         own = frozenset(name for name in self._extended if not _offers(ledger, row, name))
         return self._allocator.judge(self._wanted, self._contents, extended=own, spec=self._spec)
 

@@ -170,7 +170,7 @@ class _VolumeLimitsCheck:
         storage = self._attachables.storage
         if not self._brought or not (storage.csi_nodes or self._needed):
             return None
-        found = [self._judge(ledger, row) for row in selected.rows.tolist()]
+        found = [self._evaluate(ledger, row) for row in selected.rows.tolist()]
         detail = np.array(found, np.uint64)
         rejected = detail > 0
         return PluginResult(refused=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
@@ -181,7 +181,7 @@ class _VolumeLimitsCheck:
         driver = self._needed[detail.bit_length() - 2]
         return (f"{driver} CSI driver is not installed on the node",)
 
-    def _judge(self, ledger: Ledger, row: int) -> int:
+    def _evaluate(self, ledger: Ledger, row: int) -> int:
         """Return 0 if the volumes fit the row, otherwise a reason bit."""
         csi_node = self._attachables.storage.csi_nodes.get(ledger.names[row])
         if self._needed and TEMPLATE_LABEL not in ledger.nodes[row].labels:

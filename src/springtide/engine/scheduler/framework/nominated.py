@@ -71,7 +71,7 @@ class FilterRunner:
         self.framework = framework
         self.overlay = overlay
         self.prepared = framework.prepare(ask, overlay.ledger)
-        self._ask = ask
+        self._pod_info = ask
         self._latest = (overlay.ledger.presences.version, self.prepared)
         self._promised = promised
         self._promised_rows = list(promised)
@@ -133,7 +133,7 @@ class FilterRunner:
         ledger = self.overlay.ledger
         version, prepared = self._latest
         if version != ledger.presences.version or not self.prepared.lasts_by_row:
-            prepared = self.framework.prepare_beside(self.prepared, self._ask, ledger)
+            prepared = self.framework.prepare_beside(self.prepared, self._pod_info, ledger)
             self._latest = (ledger.presences.version, prepared)
         return prepared
 

@@ -30,20 +30,20 @@ class InternedPredicate(Generic[KeyT]):
     Thousands of nodes typically share a few dozen taint sets.
     """
 
-    __slots__ = ("_answers", "_ask", "_interner")
+    __slots__ = ("_answers", "_pod_info", "_interner")
 
     def __init__(
         self, interner: Interner[KeyT], ask: Callable[[Sequence[KeyT]], Sequence[bool]]
     ) -> None:
         self._interner = interner
-        self._ask = ask
+        self._pod_info = ask
         self._answers: Bool = np.zeros(0, np.bool_)
 
     def of(self, codes: Int32) -> Bool:
         """Return the predicate's value for each code."""
         known = len(self._answers)
         if known < len(self._interner):
-            fresh = self._ask(self._interner.values[known:])
+            fresh = self._pod_info(self._interner.values[known:])
             self._answers = np.concatenate([self._answers, np.array(fresh, np.bool_)])
         return self._answers.take(codes)
 
@@ -59,13 +59,13 @@ class TaintToleration:
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Evaluate each distinct taint set once."""
-        return PreFilterSuccess(self._judged(ask, ledger))
+        return PreFilterSuccess(self._evaluate(ask, ledger))
 
     def repelled(self, ask: PodInfo, ledger: Ledger, selected: RowSelection) -> Bool:
         """Return which rows have an untolerated taint."""
-        return self._judged(ask, ledger).evaluate(ledger, selected).refused
+        return self._evaluate(ask, ledger).evaluate(ledger, selected).refused
 
-    def _judged(self, ask: PodInfo, ledger: Ledger) -> "_TaintCheck":
+    def _evaluate(self, ask: PodInfo, ledger: Ledger) -> "_TaintCheck":
         tolerations, taintsets = ask.spec.tolerations, ledger.taintsets
 
         def make() -> _TaintCheck:

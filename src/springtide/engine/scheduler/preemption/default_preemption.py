@@ -109,18 +109,18 @@ class _DryRun:
     def __init__(self, pod: Pod, judge: FilterRunner, evictable: EvictablePods) -> None:
         self.candidates: list[NodeVictims] = []
         self.faults: list[str] = []
-        self._refusals: Counter[Rejection] = Counter()
+        self._rejections: Counter[Rejection] = Counter()
         self._priority = pod.spec.priority
-        self._judge = judge
+        self._evaluator = judge
         self._evictable = evictable
 
     def run(self, rows: Rows, enough: int) -> None:
         """Try rows until there are enough candidates and one violates no budget."""
         has_victims = self._evictable.residents.has_below(self._priority, rows)
-        self._refusals[NO_VICTIMS] += int(np.count_nonzero(~has_victims))
+        self._rejections[NO_VICTIMS] += int(np.count_nonzero(~has_victims))
         left = self._without_idle(rows[has_victims])
         while len(left) and not self._has(enough):
-            count = max(1, enough - len(self.candidates)) if self._judge.is_by_row else 1
+            count = max(1, enough - len(self.candidates)) if self._evaluator.is_by_row else 1
             self._try(left[:count].tolist())
             left = left[count:]
 
@@ -133,33 +133,33 @@ class _DryRun:
 
         Only an extender rejected them, so every victim would be reprieved.
         """
-        if not self._judge.is_by_row:
+        if not self._evaluator.is_by_row:
             return rows
-        fits: Bool = self._judge.verdicts_now(rows).rule == PASSES
+        fits: Bool = self._evaluator.verdicts_now(rows).rule == PASSES
         for row in rows[fits].tolist():
-            self._fault(row)
+            self._record_error(row)
         left: Rows = rows[~fits]
         return left
 
     def text(self, total: int) -> str:
         """Return the FitError message for a cluster of `total` nodes."""
-        untried = total - self._refusals.total()
-        rejections = +(self._refusals + Counter({NO_HELP: untried}))
+        untried = total - self._rejections.total()
+        rejections = +(self._rejections + Counter({NO_HELP: untried}))
         return fit_error(total, rejections.items())
 
     def _try(self, rows: Sequence[int]) -> None:
         lower = [(row, self._evictable.residents.below(self._priority, row)) for row in rows]
-        results = find_victims(self._judge, lower, budgets=self._evictable.budgets)
+        results = find_victims(self._evaluator, lower, budgets=self._evictable.budgets)
         for row, result in zip(rows, results, strict=True):
             if isinstance(result, Rejection):
-                self._refusals[result] += 1
+                self._rejections[result] += 1
             elif result.pods:
                 self.candidates.append(result)
             else:
-                self._fault(row)
+                self._record_error(row)
 
-    def _fault(self, row: int) -> None:
-        name = self._judge.overlay.ledger.names[row]
+    def _record_error(self, row: int) -> None:
+        name = self._evaluator.overlay.ledger.names[row]
         self.faults.append(f'expected at least one victim pod on node "{name}"')
 
 

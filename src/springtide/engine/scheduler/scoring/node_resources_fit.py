@@ -32,12 +32,12 @@ class NodeResourcesFitScore:
 
     def __init__(self, strategy: ScoringStrategy) -> None:
         self._resources = strategy.resources
-        self._judge = _scorer(strategy)
+        self._score_function = _scorer(strategy)
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         requested = nonzero_requests(ask.framework.spec)
         amounts = list(nonzero_amounts(self._resources, requested, ledger, selected))
-        return unnormalized(self._judge(amounts, len(selected.rows)))
+        return unnormalized(self._score_function(amounts, len(selected.rows)))
 
 
 def _scorer(strategy: ScoringStrategy) -> ResourceScorer:

@@ -54,7 +54,7 @@ class VolumeBindingScore:
         for each in served:
             has_volume |= each.chosen != NONE
         by_volume = self._average(_of_volumes(served, len(zeros)), len(zeros))
-        by_capacity = self._average(self._of_room(waiting, ledger, selected), len(zeros))
+        by_capacity = self._average(self._usage_by_capacity(waiting, ledger, selected), len(zeros))
         return unnormalized(np.where(has_volume, by_volume, by_capacity))
 
     def _average(self, uses: dict[str, "_StorageUsage"], rows: int) -> Int64:
@@ -66,7 +66,7 @@ class VolumeBindingScore:
             classes += use.counts
         return round_half_up(sums / np.maximum(classes, 1))
 
-    def _of_room(
+    def _usage_by_capacity(
         self, waiting: DelayedClaims, ledger: Ledger, selected: RowSelection
     ) -> dict[str, "_StorageUsage"]:
         columns = columns_of(ledger.labelsets)

@@ -74,7 +74,7 @@ class AdapterHandlers:
         self._metrics = figures
         self._registry = registry
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._log = log
         self._external = external_group(settings)
         self._custom = custom_group(settings)
@@ -89,7 +89,7 @@ class AdapterHandlers:
         digest = endpoints.digest_of(*documents.values())
         plain, aggregated = metrics_api.api_group_list(groups), metrics_api.discovery_list(groups)
         return (
-            self._told(endpoints.GROUPS, partial(_groups, plain, aggregated)),
+            self._non_resource_route(endpoints.GROUPS, partial(_groups, plain, aggregated)),
             self._fixed(endpoints.EXTERNAL_GROUP, metrics_api.api_group(self._external)),
             self._fixed(endpoints.EXTERNAL_RESOURCES, metrics_api.resource_list(self._external)),
             self._route(endpoints.EXTERNAL_METRIC, self._external_value, _external_attributes),
@@ -125,9 +125,9 @@ class AdapterHandlers:
         return probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ))
 
     def _fixed(self, endpoint: Endpoint, body: bytes) -> Route:
-        return self._told(endpoint, partial(_static_response, body))
+        return self._non_resource_route(endpoint, partial(_static_response, body))
 
-    def _told(self, endpoint: Endpoint, answer: RequestHandler) -> Route:
+    def _non_resource_route(self, endpoint: Endpoint, answer: RequestHandler) -> Route:
         return self._route(endpoint, answer, _non_resource_attributes)
 
     def _route(
@@ -222,7 +222,7 @@ class AdapterHandlers:
         if isinstance(result, MetricRejection):
             self._metrics.refused(served.metric.name, result.reason)
         else:
-            self._metrics.answered(served.metric.name, self._calendar.unix_s() - result.unix_s)
+            self._metrics.answered(served.metric.name, self._wall_clock.unix_s() - result.unix_s)
         return result
 
     async def _timed(

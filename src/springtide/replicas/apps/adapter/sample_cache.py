@@ -51,7 +51,7 @@ class SampleCache:
     ) -> None:
         self._prometheus = prometheus
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._metrics = figures
         self._log = log
         self._entries = {each.name: _CacheEntry(each) for each in metrics}
@@ -148,7 +148,7 @@ class SampleCache:
             entry.turns.release()
 
     async def _request(self, metric: MetricDefinition, place: SampleKey | None) -> SampleTable:
-        seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()
+        seen_s, unix_s = self._clock.monotonic_s(), self._wall_clock.unix_s()
         vector = await self._prometheus.query(metric_query(metric, place))
         if vector.warnings:
             self._log("query_warned", is_fault=True, metric=metric.name, said=vector.warnings[0])

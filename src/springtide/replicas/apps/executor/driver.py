@@ -216,7 +216,7 @@ class ExecutorDriver:
             case Remember(generation=generation):
                 self._remember(generation)
             case Refuse(why=why):
-                self._refused(why)
+                self._record_rejection(why)
             case _:
                 assert_never(command)
         return None
@@ -244,7 +244,7 @@ class ExecutorDriver:
         self.orders.append(ActionRecord(order=kind, number=number, why=order.why, outcome=outcome))
         return result
 
-    def _refused(self, why: str) -> None:
+    def _record_rejection(self, why: str) -> None:
         """Count every rejection, but log a repeated one only once."""
         self._metrics.refused.inc()
         if why != self._last_rejection:

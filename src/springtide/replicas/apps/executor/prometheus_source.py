@@ -43,7 +43,7 @@ class PrometheusSource:
         self._prometheus = prometheus
         self._selection = sought
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
 
     async def wish(self) -> DesiredState:
         selection = self._selection
@@ -63,7 +63,7 @@ class PrometheusSource:
         return desired_from_samples(samples)
 
     async def _table(self, series: tuple[str, ...]) -> SampleTable:
-        seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()
+        seen_s, unix_s = self._clock.monotonic_s(), self._wall_clock.unix_s()
         vector = await self._prometheus.query(series_query(series, self._selection.matchers))
         metric = MetricDefinition(name=series[0], series=series)
         return _run_to_completion(

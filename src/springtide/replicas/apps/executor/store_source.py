@@ -37,7 +37,7 @@ class StoreSource:
         self._store = store
         self._workload = workload
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._age_s_max = age_s_max
         self._status: ScalingStatus | None = None
         self._members: tuple[Member, ...] = ()
@@ -56,7 +56,7 @@ class StoreSource:
         status, records = self._status, self._records
         expect = None
         if status is not None:
-            expect = exported_replicas(status, int(self._calendar.unix_s() * 1000))
+            expect = exported_replicas(status, int(self._wall_clock.unix_s() * 1000))
         ready = self._ready()
         return DesiredState(
             generation=None if status is None else status.generation,
@@ -87,7 +87,7 @@ class StoreSource:
         if status is None:
             self._status, self._why = None, "there is no status"
             return
-        now_ms = int(self._calendar.unix_s() * 1000)
+        now_ms = int(self._wall_clock.unix_s() * 1000)
         problem = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
         if problem:
             self._why = f"the stored status is invalid: {problem}"

@@ -82,7 +82,7 @@ class ScaleReviewer:
             return ScaleReviewResult(outcome=AllowReason.RAISED)
         if not self._is_guarded(workload, found):
             return ScaleReviewResult(outcome=AllowReason.UNGUARDED)
-        rejection = await self._refused(change, workload, found)
+        rejection = await self._rejection(change, workload, found)
         if rejection is None:
             return ScaleReviewResult(outcome=AllowReason.DRAINED)
         return self._answered(asked, change, rejection)
@@ -113,7 +113,7 @@ class ScaleReviewer:
             return True
         return found.has(self._settings.mark)
 
-    async def _refused(
+    async def _rejection(
         self,
         change: ReplicaChange,
         workload: ScaledWorkloadRef,

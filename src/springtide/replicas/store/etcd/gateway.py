@@ -174,10 +174,12 @@ class EtcdGateway:
         headers = {"Authorization": token} if token and path != _AUTHENTICATE else {}
         async with self._client.stream("POST", url, content=request, headers=headers) as response:
             if response.status_code != _OK:
-                raise self._refused(response.status_code, await _read_body(response), path, at)
+                raise self._response_error(
+                    response.status_code, await _read_body(response), path, at
+                )
             yield response
 
-    def _refused(self, status: int, body: bytes, path: str, at: int) -> StoreFault:
+    def _response_error(self, status: int, body: bytes, path: str, at: int) -> StoreFault:
         error = errors.from_response(status, body, path, has_user=self.has_user)
         if isinstance(error, StoreUnreachableError):
             self._fail_over(at)

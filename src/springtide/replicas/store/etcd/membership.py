@@ -75,14 +75,14 @@ class EtcdMembership:
             if response.succeeded:
                 return True
             (existing,) = response.found[0].kvs
-            return existing.value == own.encode() and await self._is_kept(key, put, existing)
+            return existing.value == own.encode() and await self._reattach(key, put, existing)
         except LeaseExpiredError as error:
             self._forget(lease)
             raise StoreUnreachableError(
                 "This member's lease expired; it will register again."
             ) from error
 
-    async def _is_kept(self, key: str, put: api.Fields, existing: api.KeyValue) -> bool:
+    async def _reattach(self, key: str, put: api.Fields, existing: api.KeyValue) -> bool:
         """Move a key that this member already holds to its current lease."""
         again = api.txn([put], compare=[api.has_revision(key, existing.mod_revision)])
         return (await self._leases.ask(again, TxnResponse)).succeeded

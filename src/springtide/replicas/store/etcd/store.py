@@ -66,12 +66,12 @@ class EtcdValues:
         if why:
             raise StoreLimitError(why)
         at = value_key(self._place, key)
-        if text and not await self._has_room(at, key.folder):
+        if text and not await self._has_capacity(at, key.folder):
             raise StoreLimitError(folder_full_message(key))
         txn = api.put(at, text) if text else api.delete(at)
         return (await self._leases.ask(api.txn([txn]), TxnResponse)).header.revision
 
-    async def _has_room(self, at: str, folder: ValueFolder) -> bool:
+    async def _has_capacity(self, at: str, folder: ValueFolder) -> bool:
         txn = api.txn([api.get(at), api.count(f"{self.key_of(folder)}/")])
         own, below = (await self._leases.ask(txn, TxnResponse)).found
         return bool(own.kvs) or below.count < VALUES_MAX
