@@ -47,7 +47,7 @@ def skip_reason(step: Step) -> str:
     placed, previous = step.recorded.get("placed", {}), step.world.previous
     ours = sum(each.node == each.previous_node for each in step.result.assignments)
     theirs = sum(each["node"] == previous.get(name) for name, each in placed.items())
-    if ours > theirs:
+    if ours > theirs and placed.keys() <= {each.task.pod.name for each in step.result.assignments}:
         return "more ranks return to their nodes"
     if _mixes_templates(step):
         return "the plugin cuts several vNPU templates on one node at once"
