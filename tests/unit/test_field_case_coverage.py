@@ -15,7 +15,7 @@ NPU = "is about placing and evicting gangs live, by topology and by where they w
 
 NOT_YET = {
     **dict.fromkeys((47, 50, 53, 55), LOOP),
-    **dict.fromkeys((57, 59, 60, 61, 65, 66), NPU),
+    **dict.fromkeys((59, 60, 61, 66), NPU),
 }
 
 

@@ -56,7 +56,7 @@ def replay(case: Json) -> tuple[list[str], str]:
     for index, script in enumerate(case["steps"]):
         recorded = case["outcomes"][0]["sessions"][index]
         if has_new_pods and script.get("changes"):
-            scheduler.history.observe(world.snapshot()[0], now_s)
+            scheduler.history.observe(world.snapshot()[0], now_s, world.nodes)
         now_s += script.get("after", 20)
         for change in script.get("changes", ()):
             world.apply(change)

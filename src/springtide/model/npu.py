@@ -22,7 +22,8 @@ class NpuNode(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     `unavailable` chips cannot be allocated: they are unhealthy, being reset, or withheld by the
     device plugin. `super_pod` and `rack` are negative if the node is in none. A node with an
-    `error` takes no NPU pods. `model` selects the vNPU templates.
+    `error` takes no NPU pods. `model` selects the vNPU templates. `reported` is the time of the
+    device report, in the format of `Pod.started`.
     """
 
     name: str
@@ -41,6 +42,7 @@ class NpuNode(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     cores_per_chip: int = 0
     is_duo: bool = False
     shared_memory_mib: int = 0
+    reported: str = ""
     error: str = ""
 
     @property

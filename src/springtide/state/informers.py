@@ -40,7 +40,7 @@ from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, pla
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_node, decode_pod
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
-from springtide.wire.pools import POOL_KINDS
+from springtide.wire.k8s.pool_kinds import POOL_KINDS
 from springtide.wire.source import InputSource
 
 _SELECTOR_KINDS: Final = frozenset(

@@ -43,7 +43,7 @@ class GangScheduler:
         self, gang_input: GangInput, tables: ClassTables, classifier: PodClassifier, *, now_s: float
     ) -> Iterator[Session]:
         """Open a session whose changes are reverted on exit."""
-        self.history.observe(gang_input, now_s)
+        self.history.observe(gang_input, now_s, tables.ledger.rows)
         session = Session(
             gang_input,
             tables,

@@ -28,6 +28,8 @@ from springtide.model.npu import chip_mask
 
 JOB_RESTART_CYCLES: Final = 12
 """A replacement that is pending for this many cycles restarts the whole job."""
+_CYCLE_S: Final = 1
+"""Cycles that follow each other more closely count as one."""
 _FAULT_LABEL: Final = "fault-type"
 _REPLICA_TYPE_LABEL: Final = "training.kubeflow.org/replica-type"
 _HOT_SWITCH_ANNOTATION: Final = "needVolcanoOpe"
@@ -84,11 +86,15 @@ def _new_faults(
 def _hardware_fault(session: Session, job: Job, task: Task) -> FaultType | None:
     pod = task.pod
     row = session.ledger.rows.get(pod.node_name)
-    npu = None if row is None else session.npu[row]
-    if row is None or not session.ledger.nodes[row].is_ready or (npu and npu.is_unhealthy):
+    if row is None:
+        return FaultType.NODE if pod.node_name in session.history.seen_nodes else None
+    npu = session.npu[row]
+    if not session.ledger.nodes[row].is_ready or (npu and npu.is_unhealthy):
         return FaultType.NODE
     grant = session.input.grants.get(pod.uid)
-    chips = 0 if grant is None else chip_mask(grant.chips)
+    # A report from before the pod started says nothing about its chips.
+    is_stale = npu and npu.reported and npu.reported < pod.started
+    chips = 0 if grant is None or is_stale else chip_mask(grant.chips)
     if npu and npu.unhealthy & chips:
         return FaultType.CHIP
     if pod.labels.get(_FAULT_LABEL) == "Separate":
@@ -112,7 +118,7 @@ def _begin(
         if task.rank != NO_RANK and task.pod.node_name:
             record.nodes[task.rank] = task.pod.node_name
     record.faulty.update(task.rank for task in tasks)
-    record.pending_cycles = 0
+    record.pending_cycles, record.counted_s = 0, session.now_s
     record.message = f"{faults[0][1]}: pod {tasks[0].pod.name} on node {tasks[0].pod.node_name}"
     if types == {FaultType.SUBHEALTH}:
         is_graceful = job.recovery.subhealth is SubhealthStrategy.GRACE_EXIT
@@ -131,7 +137,12 @@ def _advance(session: Session, job: Job, record: FaultRecord) -> None:
     if len(job.running) + job.succeeded >= job.minimum:
         if record.faulty.isdisjoint(task.rank for task in job.pending):
             record.nodes, record.faulty = {}, set()
-    elif job.pending and job.recovery.scope is RestartScope.ESCALATING:
+    elif (
+        job.pending
+        and job.recovery.scope is RestartScope.ESCALATING
+        and session.now_s - record.counted_s >= _CYCLE_S
+    ):
+        record.counted_s = session.now_s
         record.pending_cycles += 1
         _restart(session, job, record, _escalated(session, job, record))
 

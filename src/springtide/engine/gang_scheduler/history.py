@@ -1,6 +1,6 @@
 """What the scheduler remembers between cycles. Losing it never makes a placement invalid."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 import msgspec
@@ -28,20 +28,29 @@ class FaultRecord(msgspec.Struct, kw_only=True):
     deadlines: dict[str, float] = {}
     grace_s: float = 0
     pending_cycles: int = 0
+    counted_s: float = 0
     message: str = ""
 
 
 class History:
-    """The affinity cache and, by job key, fault records and the start of waits for a node."""
+    """The affinity cache and, by job key, fault records and the start of waits for a node.
+
+    `seen_nodes` tells a deleted node from one that was never delivered or decoded.
+    """
 
     def __init__(self) -> None:
         self.cache = AffinityCache()
         self.faults: dict[str, FaultRecord] = {}
         self.return_waits: dict[str, float] = {}
+        self.seen_nodes: set[str] = set()
 
-    def observe(self, gang_input: GangInput, now_s: float) -> None:
+    def observe(self, gang_input: GangInput, now_s: float, nodes: Iterable[str] = ()) -> None:
         """Update the cache from a cycle's input, and forget what no longer applies."""
         config, jobs = gang_input.config, {job.key: job for job in gang_input.jobs}
+        self.seen_nodes &= {
+            task.pod.node_name for job in jobs.values() for task in (*job.running, *job.failed)
+        }
+        self.seen_nodes.update(nodes)
         if config.prefer_previous_node:
             self.cache.observe(jobs.values(), now_s=now_s, ttl_s=config.previous_node_ttl_s)
         for key, record in list(self.faults.items()):

@@ -1,6 +1,7 @@
 """Reads an `NpuNode` from a node's labels, annotations and health reports."""
 
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, Final
 
@@ -52,6 +53,7 @@ def read_npu_node(
     """
     report = reports.devices(node.name)
     lists = (report.device_info or report).device_list or {}
+    updated_s = (report.device_info or report).update_time
     listed, unhealthy, recovering, network = (
         chip_mask(parse_chips(lists.get(resource + suffix, ""), f"DeviceList[{resource}{suffix}]"))
         for suffix in ("", "-Unhealthy", "-Recovering", "-NetworkUnhealthy")
@@ -82,6 +84,7 @@ def read_npu_node(
         is_unhealthy="UnHealthy" in {status, switch},
         is_preseparated="PreSeparate" in {status, switch},
         is_switch_subhealthy=switch == "SubHealthy",
+        reported=f"{datetime.fromtimestamp(updated_s, UTC):%FT%TZ}" if updated_s else "",
         model=_model(node.labels),
         cores_per_chip=capacity.get(NPU_CORE, 0) // max(chips.bit_count(), 1),
         is_duo=node.labels.get("infer-card-type") == "card-300i-duo",

@@ -1,8 +1,11 @@
 """Which pods restart after a fault, and where their replacements go."""
 
+import json
+
 import pytest
 
 from springtide.engine.gang_scheduler.faults import JOB_RESTART_CYCLES
+from springtide.engine.gang_scheduler.history import History
 from springtide.model.gang_job import MissReason, WaitReason
 from tests.support.harness.gang_cluster import GangCluster
 
@@ -129,6 +132,45 @@ def test_a_replacement_without_a_node_restarts_the_job():
     assert not any(each.evictions for each in early)
     assert ranks(last) == [0, 2]
     assert last.waiting["default/j"].reason is WaitReason.RESTARTING
+
+
+def test_a_burst_of_cycles_does_not_escalate():
+    cluster = running(POD_LEVEL)
+    cluster.set_health("n1", switch="UnHealthy")
+    cluster.cycle()
+    cluster.add_job("j", 3, labels=POD_LEVEL)
+
+    for _ in range(2 * JOB_RESTART_CYCLES):
+        cluster.now_s -= 0.9
+        assert not cluster.cycle().evictions
+
+
+def test_a_node_that_was_never_seen_is_no_fault():
+    cluster = running(GRACE)
+    cluster.scheduler.history = History()
+    del cluster.nodes["n1"]
+
+    assert not cluster.cycle().evictions
+    assert not cluster.cycle().evictions
+
+
+def report_at(seconds):
+    lists = {"huawei.com/Ascend910-Unhealthy": "Ascend910-0"}
+    return {
+        "DeviceInfoCfg": json.dumps({"DeviceInfo": {"DeviceList": lists, "UpdateTime": seconds}})
+    }
+
+
+@pytest.mark.parametrize(
+    ("data", "evicted"),
+    [({}, []), ({"DeviceInfoCfg": "{"}, []), (report_at(59), []), (report_at(60), [1])],
+)
+def test_only_a_readable_report_from_the_pods_lifetime_evicts(data, evicted):
+    cluster = running(POD_LEVEL)
+    cluster.pods["j-1"]["status"]["startTime"] = "1970-01-01T00:01:00Z"
+    cluster.others["mindx-dl-deviceinfo-n1"]["data"] = data
+
+    assert ranks(cluster.cycle()) == evicted
 
 
 def test_external_recovery_only_reports_the_fault():
