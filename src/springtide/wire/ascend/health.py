@@ -6,7 +6,7 @@ malformed one affects only that node.
 
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 
@@ -28,7 +28,7 @@ class DeviceReport(msgspec.Struct, frozen=True, rename="pascal"):
 
     device_list: dict[str, str] | None = None
     device_info: "DeviceReport | None" = None
-    update_time: Annotated[int, msgspec.Meta(ge=0, lt=2**37)] = 0
+    update_time: int = 0
     super_pod: int = msgspec.field(default=-1, name="SuperPodID")
     rack: int | None = msgspec.field(default=None, name="RackID")
 

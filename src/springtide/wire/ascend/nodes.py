@@ -84,7 +84,9 @@ def read_npu_node(
         is_unhealthy="UnHealthy" in {status, switch},
         is_preseparated="PreSeparate" in {status, switch},
         is_switch_subhealthy=switch == "SubHealthy",
-        reported=f"{datetime.fromtimestamp(updated_s, UTC):%FT%TZ}" if updated_s else "",
+        reported=f"{datetime.fromtimestamp(updated_s, UTC):%FT%TZ}"
+        if 0 < updated_s < 2**37
+        else "",
         model=_model(node.labels),
         cores_per_chip=capacity.get(NPU_CORE, 0) // max(chips.bit_count(), 1),
         is_duo=node.labels.get("infer-card-type") == "card-300i-duo",
