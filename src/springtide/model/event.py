@@ -38,3 +38,4 @@ class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     message: str
     is_warning: bool = False
     kind: str = "Pod"
+    api_version: str = "v1"

@@ -32,6 +32,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     prefer_previous_node: bool = True
     previous_node_ttl_s: float = 24 * 3600
     return_wait_s: float = 0
+    partial_gang_s: float = 60
     reservation_s: float = 300
     grace_s: int = 900
     super_pod_size: int = 48
@@ -93,7 +94,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 
     `owner` identifies the workload across restarts; without one, nodes are not remembered.
     `tasks` are the live pods by rank: `running` (bound), `pending`, or gated. `is_npu` says that
-    MindCluster manages the `resource`. A job with an `error` is not scheduled.
+    MindCluster manages the `resource`. A job with an `error` is not scheduled. `excluded`
+    has names of nodes that the job must not use, with the reason.
     """
 
     key: str
@@ -116,6 +118,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     succeeded: int = 0
     is_distributed: bool = False
     recovery: Recovery = Recovery()
+    excluded: tuple[tuple[frozenset[str], str], ...] = ()
     error: str = ""
 
 
@@ -164,6 +167,7 @@ class EvictionReason(StrEnum):
     FAULT = "Fault"
     PREEMPT = "Preempt"
     RECLAIM = "Reclaim"
+    PARTIAL_GANG = "PartialGang"
 
 
 class Eviction(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -174,6 +178,7 @@ class Eviction(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     reason: EvictionReason
     message: str
     is_forced: bool = False
+    preemptor: str = ""
 
 
 class WaitReason(StrEnum):

@@ -75,7 +75,11 @@ class EventAggregator:
             name=f"{event.name}.{int(now_s * 1e9):x}{len(self._said) & 0xFF:02x}",
             namespace=event.namespace or "default",
             regarding=ObjectReference(
-                kind=event.kind, name=event.name, namespace=event.namespace, uid=event.uid
+                kind=event.kind,
+                name=event.name,
+                namespace=event.namespace,
+                uid=event.uid,
+                api_version=event.api_version,
             ),
             reason=event.reason,
             message=event.message,

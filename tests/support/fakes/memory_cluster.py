@@ -100,6 +100,8 @@ class MemoryCluster:
             made = self.store.merge(_of(target), target.namespace, target.name, patch)
         return str(made["metadata"]["resourceVersion"])
 
+    patch_inline_status = patch_status
+
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
         others = [
             each
@@ -133,9 +135,10 @@ class MemoryCluster:
         with _translated(node):
             self.store.merge(_of(node), "", node.name, patch)
 
-    async def bind(self, pod: ObjectRef, node: str) -> None:
+    async def bind(self, pod: ObjectRef, node: str, *, annotations=None) -> None:
         with _translated(pod):
-            binding = {"metadata": _identity(pod), "target": {"name": node}}
+            metadata = {**_identity(pod), "annotations": annotations}
+            binding = {"metadata": metadata, "target": {"name": node}}
             self.store.bind(pod.namespace, pod.name, binding)
 
     async def evict(self, pod: ObjectRef) -> None:

@@ -26,6 +26,8 @@ KINDS: Mapping[GroupResource, str] = {
     ("apps", "statefulsets"): "StatefulSet",
     ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
     ("coordination.k8s.io", "leases"): "Lease",
+    ("scheduling.volcano.sh", "podgroups"): "PodGroup",
+    ("scheduling.volcano.sh", "queues"): "Queue",
     ("springtide.io", "deviceprofiles"): "DeviceProfile",
 }
 
@@ -120,7 +122,10 @@ class ObjectStore:
         self._match(place, before, binding["metadata"])
         if node := before.get("spec", {}).get("nodeName"):
             raise ApiStatusError(409, "Conflict", f"pod {name} is already assigned to node {node}")
-        self._put(place, before, _merged(before, {"spec": {"nodeName": binding["target"]["name"]}}))
+        patch = {"spec": {"nodeName": binding["target"]["name"]}}
+        if annotations := binding["metadata"].get("annotations"):
+            patch["metadata"] = {"annotations": annotations}
+        self._put(place, before, _merged(before, patch))
 
     def evict(self, namespace: str, name: str, conditions: Mapping[str, str]) -> None:
         """Evict a pod unless it is in `protected`."""

@@ -111,3 +111,17 @@ class Cluster(Protocol):
     async def read_scale(self, target: ObjectRef) -> WorkloadScale:
         """Get a workload's scale subresource."""
         ...
+
+
+class SchedulerCluster(Cluster, Protocol):
+    """The additional writes of the gang scheduler."""
+
+    async def bind(
+        self, pod: ObjectRef, node: str, *, annotations: Mapping[str, str] | None = None
+    ) -> None:
+        """Bind a pod and set annotations on it, in one atomic write."""
+        ...
+
+    async def patch_inline_status(self, target: ObjectRef, status: Mapping[str, Any]) -> None:
+        """Merge-patch the status of a kind that has no status subresource."""
+        ...

@@ -122,6 +122,10 @@ class KubeCluster:
         response = await self._send("PATCH", path, body, what=str(target), content_type=MERGE_PATCH)
         return _decode(_WRITTEN.decode, response, str(target)).metadata.resource_version
 
+    async def patch_inline_status(self, target: ObjectRef, status: Mapping[str, Any]) -> None:
+        body = {"metadata": _preconditions(target), "status": dict(status)}
+        await self._send("PATCH", _path(target), body, what=str(target), content_type=MERGE_PATCH)
+
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
         found = await self._tainted(node)
         await self._write_taints(
@@ -151,11 +155,14 @@ class KubeCluster:
         body = {"metadata": metadata, "spec": {"taints": [*taints] or None}}
         await self._send("PATCH", _path(node), body, what=str(node), content_type=MERGE_PATCH)
 
-    async def bind(self, pod: ObjectRef, node: str) -> None:
+    async def bind(
+        self, pod: ObjectRef, node: str, *, annotations: Mapping[str, str] | None = None
+    ) -> None:
+        extra = {"annotations": dict(annotations)} if annotations else {}
         body = {
             "apiVersion": "v1",
             "kind": "Binding",
-            "metadata": _name_fields(pod) | _preconditions(pod),
+            "metadata": {**_name_fields(pod), **_preconditions(pod), **extra},
             "target": {"apiVersion": "v1", "kind": "Node", "name": node},
         }
         await self._send("POST", f"{_path(pod)}/binding", body, what=str(pod))

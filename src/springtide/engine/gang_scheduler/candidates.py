@@ -125,13 +125,16 @@ class CandidateCache:
             pod.namespace,
             rule,
             strategy,
+            job.excluded,
         )
         found = self._candidates.get(key)
         if found is None:
             if len(self._candidates) * len(self._npu) > _CELLS_MAX:
                 self._candidates.clear()
                 self._chips.clear()
-            closed = self._closed_rows(strategy)
+            closed, rows = self._closed_rows(strategy), self._tables.ledger.rows
+            for names, reason in job.excluded:
+                closed = closed | {rows[name]: reason for name in names if name in rows}
             mask = np.zeros(len(self._npu), np.bool_)
             mask[list(closed)] = True
             packed = job.resource if task.count and rule is None else ""

@@ -6,7 +6,7 @@ once terminating pods have left, so that capacity which is already being freed c
 
 import heapq
 from collections import defaultdict, deque
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -32,22 +32,29 @@ from springtide.model.gang_job import (
     WaitReason,
 )
 
-_SHORTAGES: Final = {WaitReason.RESOURCES, WaitReason.TOPOLOGY, WaitReason.QUEUE}
+EvictionPolicy = Callable[[Job], Sequence[EvictionReason]]
+
+SHORTAGES: Final = {WaitReason.RESOURCES, WaitReason.TOPOLOGY, WaitReason.QUEUE}
 
 
 class FairShare:
-    """An action that keeps reservations between cycles. `accounts` are those of the last one."""
+    """An action that keeps reservations between cycles. `accounts` are those of the last one.
+
+    `evicts_for` returns the kinds of eviction that a job may cause. Pending pods that hold capacity
+    when the action begins are being bound, and are left alone.
+    """
 
     def __init__(self, *, preempts: bool = True, reclaims: bool = True) -> None:
         enabled = {EvictionReason.RECLAIM: reclaims, EvictionReason.PREEMPT: preempts}
-        self._reasons = [reason for reason, is_enabled in enabled.items() if is_enabled]
+        reasons = [reason for reason, is_enabled in enabled.items() if is_enabled]
+        self.evicts_for: EvictionPolicy = lambda _: reasons
         self.reservations = Reservations()
         self.accounts: Sequence[QueueAccount] = ()
 
     def __call__(self, session: Session) -> None:
         """Add this cycle's assignments, evictions and reasons for waiting to the session."""
         self.reservations.observe(session)
-        cycle = _Cycle(session, self.reservations, self._reasons)
+        cycle = _Cycle(session, self.reservations, self.evicts_for)
         cycle.allocate()
         cycle.make_room()
         self.accounts = cycle.shares.accounts[1:]
@@ -55,13 +62,15 @@ class FairShare:
 
 class _Cycle:
     def __init__(
-        self, session: Session, reservations: Reservations, reasons: Sequence[EvictionReason]
+        self, session: Session, reservations: Reservations, evicts_for: EvictionPolicy
     ) -> None:
         self._session = session
         self._reservations = reservations
-        self._reasons = reasons
+        self._evicts_for = evicts_for
         pending = pending_jobs(session)
         self.shares = QueueShares(session, pending)
+        uids = {task.pod.uid for job in pending for task in job.pending}
+        self._binding = uids & session.ledger.holdings.keys()
         self._jobs = []
         for job in pending:
             if problem := self.shares.problem(job):
@@ -74,7 +83,7 @@ class _Cycle:
         for each in reservations.evictions.values():
             self._victims_on[each.task.pod.node_name].add(each.job)
         for each in session.evictions:
-            if each.reason is not EvictionReason.FAULT:
+            if each.preemptor:
                 self.shares.charge(session.jobs[each.job], (each.task,), -1)
 
     def allocate(self) -> None:
@@ -97,9 +106,9 @@ class _Cycle:
         jobs = [
             unplaced(session, job)
             for job in self._jobs
-            if job.key in session.waiting and session.waiting[job.key].reason in _SHORTAGES
+            if job.key in session.waiting and session.waiting[job.key].reason in SHORTAGES
         ]
-        if jobs and self._reasons:
+        if any(map(self._evicts_for, jobs)):
             with session.trial():
                 for uid in reservations.leaving:
                     session.release(uid)
@@ -153,7 +162,9 @@ class _Cycle:
     def _plan_evictions(self, jobs: Iterable[Job]) -> None:
         session = self._session
         excluded = {*self._reservations.since_s, *(e.task.pod.uid for e in session.evictions)}
-        search = VictimSearch(session, self.shares, collect_victims(session, excluded))
+        search = VictimSearch(
+            session, self.shares, collect_victims(session, excluded | self._binding)
+        )
         hopeless: set[Hashable] = set()
         for job in self._in_order(jobs):
             if job.key in self._displaced or (shape := self._shape(job)) in hopeless:
@@ -161,7 +172,7 @@ class _Cycle:
             is_freeing = self._reservations.leaving or self._displaced
             best = search.attempt(job) if is_freeing else PreemptionPlan()
             may_evict = all(task.pod.spec.may_preempt for task in job.pending)
-            for reason in self._reasons if may_evict else ():
+            for reason in self._evicts_for(job) if may_evict else ():
                 if len(best.assignments) < len(job.pending):
                     best = max(best, search.plan(job, reason), key=lambda p: len(p.assignments))
             if best.assignments:
@@ -174,7 +185,7 @@ class _Cycle:
         if job.running or job.role_minimums:
             return job.key
         kinds = tuple([self._session.evaluate(job, task) for task in job.pending])
-        policy = repr(self._session.policy(job))
+        policy = repr(self._session.policy(job)), *self._evicts_for(job)
         return job.queue, job.priority, job.minimum, job.pending[0].pod.spec, kinds, policy
 
     def _reserve(self, job: Job, plan: PreemptionPlan, search: VictimSearch) -> None:
@@ -187,7 +198,9 @@ class _Cycle:
             self._displaced.add(victim.key)
             if task.pod.node_name:
                 self._victims_on[task.pod.node_name].add(victim.key)
-                eviction = Eviction(job=victim.key, task=task, reason=reason, message=message)
+                eviction = Eviction(
+                    job=victim.key, task=task, reason=reason, message=message, preemptor=job.key
+                )
                 self._reservations.evict(session, eviction)
             else:
                 self._withdrawn.append(task.pod.uid)

@@ -61,7 +61,7 @@ class Reservations:
         if not plans:
             return
         for job, plan in plans:
-            replay(session, job, plan)
+            replay(session, unplaced(session, job), plan)
         with session.trial():
             for uid in self.leaving:
                 session.release(uid)

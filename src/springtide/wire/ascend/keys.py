@@ -16,6 +16,8 @@ BASE_DEVICES_ANNOTATION: Final = "baseDeviceInfos"
 
 POLICY_ANNOTATION: Final = "huawei.com/schedule_policy"
 MINIMUM_ANNOTATION: Final = "huawei.com/schedule_minAvailable"
+ORDER_ANNOTATION: Final = "predicate-time"
+FAULT_ANNOTATION: Final = "huawei.com/pod-status"
 RANK_ANNOTATION: Final = "hccl/rankIndex"
 REAL_CHIPS_ANNOTATION: Final = "huawei.com/AscendReal"
 

@@ -1,0 +1,109 @@
+"""Writes the status of pending pods and of PodGroups.
+
+Each write reads the object first and is conditional on its version, so it preserves the conditions
+of other controllers and cannot mark a pod as unschedulable after it was bound.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler.context import GangContext, ref_of
+from springtide.apps.gang_scheduler.state_store import MESSAGE_CHARS_MAX, timestamp
+from springtide.edge.cluster import NotFoundError, NotServedError, ObjectRef, TypedResource
+from springtide.model.gang import GangApi, PodGroup
+from springtide.model.gang_job import Job, Waiting, WaitReason
+from springtide.model.pod import Pod
+from springtide.wire.k8s.api_resources import RESOURCES
+
+Status = dict[str, Any]
+
+_GROUPS: Final = {each.group: each for each in RESOURCES if each.kind == "PodGroup"}
+_INITIALLY_SCHEDULED: Final = "PodGroupInitiallyScheduled"
+_UNSCHEDULABLE: Final = "Unschedulable"
+
+
+def pod_condition(waiting: Waiting) -> dict[str, str]:
+    """Return the PodScheduled condition. Autoscalers add nodes only for `Unschedulable`."""
+    needs_nodes = waiting.reason in {WaitReason.RESOURCES, WaitReason.TOPOLOGY}
+    reason = _UNSCHEDULABLE if needs_nodes else waiting.reason.value
+    return _condition("PodScheduled", reason, waiting.message, is_true=False)
+
+
+def group_status(job: Job, api: str, waiting: Waiting | None) -> Status | None:
+    """Return a PodGroup's status in the terms of its API, or None if there is nothing to say."""
+    is_scheduled = len(job.running) + job.succeeded >= job.minimum
+    if is_scheduled:
+        reason, message = "Scheduled", ""
+    elif waiting is not None:
+        reason, message = waiting.reason.value, waiting.message
+    else:
+        return None
+    if api == GangApi.WORKLOAD:
+        reason = reason if is_scheduled else _UNSCHEDULABLE
+        return {
+            "conditions": [_condition(_INITIALLY_SCHEDULED, reason, message, is_true=is_scheduled)]
+        }
+    running = sum(task.pod.phase == "Running" for task in job.running)
+    counts = {"running": running, "succeeded": job.succeeded, "failed": len(job.failed)}
+    if api == GangApi.COSCHEDULING:
+        phase = "Running" if running + job.succeeded >= job.minimum else "Scheduling"
+        return {**counts, "phase": "Finished" if job.succeeded >= job.minimum else phase}
+    # In the phase Pending, Volcano's job controller would not recreate pods.
+    phase = ("Running" if job.tasks else "Completed") if is_scheduled else "Inqueue"
+    conditions = [
+        _condition("Scheduled", reason, message, is_true=is_scheduled),
+        _condition(_UNSCHEDULABLE, reason, message, is_true=not is_scheduled),
+    ]
+    return {**counts, "phase": phase, "conditions": conditions}
+
+
+async def write_pod_condition(context: GangContext, pod: Pod, condition: Mapping[str, str]) -> None:
+    """Set a condition of a pod unless it is bound."""
+    await _update(context, ref_of(pod), {"conditions": [condition]})
+
+
+async def write_group_status(context: GangContext, group: PodGroup, status: Status) -> None:
+    """Update a PodGroup through the first API version that serves it."""
+    for version in _GROUPS[group.api].versions:
+        resource = replace(_GROUPS[group.api], versions=(version,))
+        target = ObjectRef(
+            resource=resource, namespace=group.namespace, name=group.name, uid=group.uid
+        )
+        if await _update(context, target, status):
+            return
+
+
+async def _update(context: GangContext, target: ObjectRef, status: Status) -> bool:
+    """Return whether the object was found."""
+    kind = TypedResource[Any](target.resource, msgspec.json.decode)
+    try:
+        found = await context.cluster.read(kind, target.name, namespace=target.namespace)
+    except (NotFoundError, NotServedError):
+        return False
+    old = found.get("status") or {}
+    conditions = {each.get("type"): each for each in old.get("conditions") or ()}
+    is_final = conditions.get(_INITIALLY_SCHEDULED, {}).get("status") == "True"
+    if is_final or found["metadata"]["uid"] != target.uid or found.get("spec", {}).get("nodeName"):
+        return True
+    for each in status.get("conditions", ()):
+        before = conditions.get(each["type"], {})
+        if before.get("status") != each["status"]:
+            before = {"lastTransitionTime": timestamp(context.calendar.unix_s())}
+        conditions[each["type"]] = before | each
+    if conditions:
+        status = status | {"conditions": list(conditions.values())}
+    if old | status != old and context.is_leader():
+        target = replace(target, version=found["metadata"]["resourceVersion"])
+        if target.resource.group == GangApi.VOLCANO:
+            await context.cluster.patch_inline_status(target, status)
+        else:
+            await context.cluster.patch_status(target, status)
+    return True
+
+
+def _condition(kind: str, reason: str, message: str, *, is_true: bool) -> dict[str, str]:
+    message = message[:MESSAGE_CHARS_MAX]
+    return {"type": kind, "status": str(is_true), "reason": reason, "message": message}

@@ -1,0 +1,52 @@
+"""The settings and dependencies that the parts of the gang scheduler share."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import msgspec
+
+from springtide.apps.gang_scheduler.metrics import GangMetrics
+from springtide.base.clock import Clock, WallClock
+from springtide.edge.cluster import ObjectRef, pod_ref
+from springtide.edge.cluster.port import SchedulerCluster
+from springtide.edge.json_log import Log
+from springtide.model.gang_job import GangConfig
+from springtide.model.pod import Pod
+from springtide.state.informers import ClusterInformers
+
+
+class GangSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The flags of `gang run` and `gang volcano`."""
+
+    scheduler_name: str
+    namespace: str
+    config: GangConfig = GangConfig()
+    persists_cache: bool = True
+    preempts: bool = True
+    reclaims: bool = True
+    enqueues: bool = False
+
+
+class GangContext(msgspec.Struct, frozen=True, kw_only=True):
+    """`offload` runs a cycle away from the event loop, which must keep renewing the lease."""
+
+    cluster: SchedulerCluster
+    informers: ClusterInformers
+    settings: GangSettings
+    clock: Clock
+    calendar: WallClock
+    log: Log
+    metrics: GangMetrics = msgspec.field(default_factory=GangMetrics)
+    is_leader: Callable[[], bool] = lambda: True
+    offload: Callable[[Callable[[], Any]], Awaitable[Any]] = asyncio.to_thread
+
+    def report_error(self, operation: str, error: Exception) -> None:
+        """Log and count a failed API request."""
+        self.metrics.errors.labels(operation).inc()
+        self.log("request_failed", level="warning", operation=operation, message=str(error))
+
+
+def ref_of(pod: Pod) -> ObjectRef:
+    """Return a reference that does not match a later pod of the same name."""
+    return pod_ref(pod.namespace, pod.name, uid=pod.uid)

@@ -1,0 +1,214 @@
+"""The scheduling loop of one term as the leader, shared by both modes.
+
+A planned bind stays in `unconfirmed`, and keeps its chips, until the informer shows that its pod is
+bound or gone. A slow watch or a lost response therefore cannot cause a chip to be given out twice.
+"""
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, Never
+
+from springtide.apps.gang_scheduler.context import GangContext, ref_of
+from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
+from springtide.apps.gang_scheduler.state_store import StateStore
+from springtide.edge.cluster import ClusterError, ConflictError, MetadataPatch, NotFoundError
+from springtide.edge.cluster.port import NO_GRACE
+from springtide.edge.json_log import log_exception
+from springtide.model.event import RecordEvent
+from springtide.model.gang import GangApi
+from springtide.model.gang_job import Eviction, Job
+from springtide.runtime.events import WAITING_MAX, EventRecorder
+from springtide.wire.ascend.keys import FAULT_ANNOTATION
+
+PERIOD_S: Final = 1.0
+"""The time between cycles while nothing changes. Fault escalation counts cycles of this length."""
+PAUSE_S_MIN: Final = 0.05
+IDLE_S_MAX: Final = 30.0
+RETRY_S: Final = 2.0
+REQUESTS_MAX: Final = 32
+_GROUP_VERSIONS: Final[dict[str, str]] = {GangApi.COSCHEDULING: "v1alpha1"}
+
+
+class GangController(ABC):
+    """Runs cycles and carries out evictions. A subclass gets the planned pods bound."""
+
+    def __init__(self, context: GangContext) -> None:
+        self.context = context
+        self.planner = GangPlanner(context, self.prepare)
+        self.decisions = Decisions()
+        self.unconfirmed: dict[str, PlannedBind] = {}
+        self.requests = asyncio.Semaphore(REQUESTS_MAX)
+        self._store = StateStore(context, self.planner.scheduler.cache)
+        self._recorder = EventRecorder(
+            context.cluster, context.calendar, component=context.settings.scheduler_name
+        )
+        self._group = asyncio.TaskGroup()
+        self._running: set[Hashable] = set()
+        self._evicted: set[tuple[str, bool]] = set()
+        self._order_ns = 0
+        self._planned = (-1, 0.0)
+
+    @abstractmethod
+    def prepare(self, job: Job) -> Job:
+        """Return a pending job as the engine should see it. Runs in the cycle's thread."""
+
+    @abstractmethod
+    async def act(self) -> None:
+        """Carry out `decisions`."""
+
+    @abstractmethod
+    async def drain(self) -> None:
+        """Wait for the writes that should finish before a shutdown."""
+
+    async def run(self) -> Never:
+        """Schedule until cancelled."""
+        context, clock = self.context, self.context.clock
+        await self._store.restore_cache()
+        async with self._group:
+            while True:
+                spent_s = PERIOD_S
+                try:
+                    if not context.informers.is_stale:
+                        spent_s = await self._cycle()
+                except Exception as error:  # noqa: BLE001 - the top of the loop
+                    context.metrics.errors.labels("cycle").inc()
+                    log_exception(context.log, "cycle", error)
+                deadline_s = clock.monotonic_s() + PERIOD_S
+                # The pause lets events accumulate and leaves CPU time for writes.
+                pause_s = min(max(4 * spent_s, PAUSE_S_MIN), PERIOD_S)
+                await asyncio.sleep(PERIOD_S if self.planner.is_recovering else pause_s)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(deadline_s - clock.monotonic_s()):
+                        await context.informers.changed.wait()
+        raise AssertionError("the loop never ends")
+
+    def start(self, operation: str, key: Hashable, work: Callable[[], Awaitable[object]]) -> None:
+        """Run a write in the background, unless the same one is running or has just failed."""
+
+        async def run() -> None:
+            try:
+                await work()
+            except ClusterError as error:
+                self.context.report_error(operation, error)
+                await asyncio.sleep(RETRY_S)
+            finally:
+                self._running.discard((operation, key))
+
+        if (operation, key) not in self._running:
+            self._running.add((operation, key))
+            self._group.create_task(run())
+
+    def evict(self, evictions: Iterable[Eviction]) -> None:
+        """Evict pods, those of one job in order."""
+        by_job = defaultdict(list)
+        for each in evictions:
+            if (each.task.pod.uid, each.is_forced) not in self._evicted:
+                by_job[each.job].append(each)
+        for key, victims in by_job.items():
+            self.start("evict", key, partial(self._evict, self.decisions.jobs[key], victims))
+
+    def record(self, job: Job, reason: str, message: str, *, is_warning: bool = True) -> None:
+        """Log a decision, and record it as an event on the PodGroup or else on a pod."""
+        self.context.log("job", job=job.key, reason=reason, message=message)
+        group = job.group if job.group and job.group.uid else None
+        subject = group or (*job.pending, *job.tasks, *job.terminating, *job.failed)[0].pod
+        event = RecordEvent(
+            kind="PodGroup" if group else "Pod",
+            api_version=f"{group.api}/{_GROUP_VERSIONS.get(group.api, 'v1beta1')}"
+            if group
+            else "v1",
+            uid=subject.uid,
+            namespace=subject.namespace,
+            name=subject.name,
+            reason=reason,
+            message=message,
+            is_warning=is_warning,
+        )
+        if len(self._running) < WAITING_MAX:
+            self.start("event", event, partial(self._recorder.announce, event, lambda call: call))
+
+    def next_order(self) -> str:
+        """Return a `predicate-time`. The device plugin serves the pod with the lowest first."""
+        self._order_ns = max(self._order_ns + 1, int(self.context.calendar.unix_s() * 1e9))
+        return str(self._order_ns)
+
+    def invalidate(self) -> None:
+        """Run a cycle soon, even if the cluster has not changed."""
+        self._planned = (-1, 0.0)
+        self.context.informers.changed.set()
+
+    async def _cycle(self) -> float:
+        """Plan and act, and return the time spent on planning."""
+        context, started_s = self.context, self.context.clock.monotonic_s()
+        cache, (version, planned_s) = context.informers.flush(), self._planned
+        if (
+            self.decisions.is_idle
+            and version == cache.version
+            and started_s < planned_s + IDLE_S_MAX
+        ):
+            self._publish()
+            return 0
+        self._planned = cache.version, started_s
+        self._confirm_binds()
+        plan = partial(
+            self.planner.plan, list(self.unconfirmed.values()), context.calendar.unix_s()
+        )
+        thread = asyncio.ensure_future(context.offload(plan))
+        try:
+            self.decisions = await asyncio.shield(thread)
+        finally:
+            await asyncio.wait([thread])  # The cache must not be flushed while it is in use.
+        spent_s = context.clock.monotonic_s() - started_s
+        context.metrics.cycle.observe(spent_s)
+        result = self.decisions.result
+        self.unconfirmed |= self.decisions.binds
+        self._evicted &= {(each.task.pod.uid, each.is_forced) for each in result.evictions}
+        for task, fault in result.external_faults:
+            patch = MetadataPatch({FAULT_ANNOTATION: f"Unhealthy-{fault}"})
+            if not patch.annotations.items() <= task.pod.annotations.items():
+                write = partial(context.cluster.patch, ref_of(task.pod), patch)
+                self.start("annotate", task.pod.uid, write)
+        self._store.invalidate()
+        self._publish()
+        await self.act()
+        return spent_s
+
+    def _publish(self) -> None:
+        for key, text in self._store.changes(self.decisions).items():
+            self.start("config_map", key, partial(self._store.write, key, text))
+
+    def _confirm_binds(self) -> None:
+        cache = self.context.informers.cache
+        for uid, bind in list(self.unconfirmed.items()):
+            pod, node = cache.pods.get(bind.assignment.task.pod.key), bind.assignment.node
+            if pod is None or pod.uid != uid or node not in cache.nodes:
+                del self.unconfirmed[uid]
+            elif pod.node_name or pod.is_terminating or pod.is_finished:
+                del self.unconfirmed[uid]
+                if pod.node_name == node:
+                    self.context.metrics.count_bound(bind.assignment)
+
+    async def _evict(self, job: Job, evictions: Sequence[Eviction]) -> None:
+        context, failure = self.context, None
+        self.record(job, evictions[0].reason.value, f"Evicting pods: {evictions[0].message}")
+        for each in evictions:
+            pod = each.task.pod
+            try:
+                async with self.requests:
+                    if not context.is_leader():
+                        return
+                    with suppress(NotFoundError, ConflictError):  # Already gone or replaced.
+                        if each.is_forced:
+                            await context.cluster.delete(ref_of(pod), grace_s=NO_GRACE)
+                        else:
+                            await context.cluster.evict(ref_of(pod))
+                        context.metrics.count_eviction(each.reason)
+                self._evicted.add((pod.uid, each.is_forced))
+            except ClusterError as error:
+                failure = error
+        if failure is not None:
+            raise failure

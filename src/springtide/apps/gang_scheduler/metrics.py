@@ -1,0 +1,65 @@
+"""The gang scheduler's Prometheus metrics."""
+
+import collections
+import math
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+
+from springtide.model.gang_job import Assignment, EvictionReason, MissReason
+
+
+class GangMetrics:
+    """The metrics of one process. `returned`, `misses` and `evictions` also go into the status."""
+
+    def __init__(self) -> None:
+        self.registry = registry = CollectorRegistry()
+
+        def gauge(name: str, text: str, *labels: str) -> Gauge:
+            return Gauge(f"springtide_gang_{name}", text, labels, registry=registry)
+
+        def counter(name: str, text: str, *labels: str) -> Counter:
+            return Counter(f"springtide_gang_{name}_total", text, labels, registry=registry)
+
+        self.returned = 0
+        self.misses: collections.Counter[str] = collections.Counter()
+        self.evictions: collections.Counter[str] = collections.Counter()
+        self._bound = counter("bound_pods", "Pods that were bound as planned.")
+        self._returns = counter("returns", "Ranks that returned to their previous node.")
+        self._misses = counter("return_misses", "Ranks that went to another node.", "reason")
+        self._evictions = counter("evictions", "Pods evicted or deleted.", "reason")
+        for miss in MissReason:
+            self._misses.labels(miss)
+        for reason in EvictionReason:
+            self._evictions.labels(reason)
+        ratio = gauge("return_hit_ratio", "Share of ranks that returned, without faulty ranks.")
+        ratio.set_function(lambda: math.nan if self.hit_rate is None else self.hit_rate)
+        self.errors = counter("errors", "Failed API requests and cycles.", "operation")
+        self.vetoes = counter("vetoes", "Allocations by Volcano that were rejected.")
+        self.is_leader = gauge("leader", "1 while this process schedules.")
+        self.waiting = gauge("waiting_jobs", "Jobs with pending pods.", "reason")
+        self.used = gauge("queue_used", "Requests of a queue's placed pods.", "queue", "resource")
+        self.fair_share = gauge("queue_fair_share", "A queue's fair share.", "queue", "resource")
+        self.cycle = Histogram(
+            "springtide_gang_cycle_duration_seconds", "Duration of a cycle.", registry=registry
+        )
+
+    @property
+    def hit_rate(self) -> float | None:
+        """Return the share of ranks that returned, or None if none had a previous node."""
+        eligible = self.returned + self.misses.total() - self.misses[MissReason.FAULT]
+        return self.returned / eligible if eligible else None
+
+    def count_bound(self, assignment: Assignment) -> None:
+        """Count a pod that is now bound."""
+        self._bound.inc()
+        if assignment.miss is not None:
+            self.misses[assignment.miss.value] += 1
+            self._misses.labels(assignment.miss).inc()
+        elif assignment.previous_node:
+            self.returned += 1
+            self._returns.inc()
+
+    def count_eviction(self, reason: EvictionReason) -> None:
+        """Count an eviction that the API server accepted."""
+        self.evictions[reason.value] += 1
+        self._evictions.labels(reason).inc()

@@ -1,0 +1,118 @@
+"""Runs one scheduling cycle on the informer cache. Does no I/O."""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler.context import GangContext
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.partial_gangs import BOUND_MINIMUM_ANNOTATION, PartialGangs
+from springtide.engine.gang_scheduler.queues import QueueAccount
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import Assignment, CycleResult, GangInput, Job
+from springtide.model.npu import CHIP_RESOURCES
+from springtide.policies.gang.registry import policy_for
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_input import GangInputBuilder
+from springtide.wire.ascend.pods import pod_annotations
+
+
+class PlannedBind(msgspec.Struct, frozen=True):
+    """An assignment and the annotations that its pod must have when it is bound."""
+
+    assignment: Assignment
+    annotations: Mapping[str, str]
+
+
+class Decisions(msgspec.Struct, frozen=True, kw_only=True):
+    """The outcome of a cycle. `reserved` has the future nodes of preempting pods, by uid."""
+
+    jobs: Mapping[str, Job] = {}
+    result: CycleResult = CycleResult()
+    binds: Mapping[str, PlannedBind] = {}
+    reserved: Mapping[str, str] = {}
+    accounts: Sequence[QueueAccount] = ()
+    problems: tuple[str, ...] = ()
+    is_idle: bool = False
+
+
+class GangPlanner:
+    """Keeps the engine's state for one term as the leader. `prepare` adjusts each pending job."""
+
+    def __init__(self, context: GangContext, prepare: Callable[[Job], Job]) -> None:
+        self._context = context
+        self._prepare = prepare
+        self._inputs = GangInputBuilder()
+        self._unconfirmed: Sequence[PlannedBind] = ()
+        self._partial_gangs = PartialGangs()
+        settings = context.settings
+        self.fair_share = FairShare(preempts=settings.preempts, reclaims=settings.reclaims)
+        actions = (self._hold_unconfirmed, self._partial_gangs, self.fair_share)
+        self.scheduler = GangScheduler(policy_for, actions)
+
+    def plan(self, unconfirmed: Sequence[PlannedBind], now_s: float) -> Decisions:
+        """Run a cycle. `unconfirmed` binds keep their chips, although their pods look pending."""
+        cache, settings = self._context.informers.cache, self._context.settings
+        self._unconfirmed = unconfirmed
+        # Reservations take the place of the nominations that Volcano writes.
+        for pod in list(cache.unbound.values()):
+            if pod.nominated_node and pod.spec.scheduler_name == settings.scheduler_name:
+                cache.set_pod(pod.key, replace(pod, nominated_node=""))
+        with cache.open(clock=self._context.clock, groups=()) as state:
+            found = self._inputs.build(
+                cache.input(), state, config=settings.config, scheduler_name=settings.scheduler_name
+            )
+            jobs = {
+                job.key: self._prepare(_without_hami(job, state)) if job.pending else job
+                for job in found.jobs
+            }
+            found = replace(found, jobs=tuple(jobs.values()))
+            result = self.scheduler.run_cycle(found, state.tables, state.classifier, now_s=now_s)
+        plans = self.fair_share.reservations.plans.values()
+        annotate = partial(self._annotate, found)
+        is_busy = result.assignments or result.waiting or result.evictions or self.is_recovering
+        return Decisions(
+            jobs=jobs,
+            result=result,
+            binds={e.task.pod.uid: annotate(jobs[e.job], e) for e in result.assignments},
+            reserved={each.task.pod.uid: each.node for plan in plans for each in plan},
+            accounts=self.fair_share.accounts,
+            problems=tuple(f"{e.object}: {e.field}: {e.message}" for e in found.problems),
+            is_idle=not (is_busy or unconfirmed) and self._partial_gangs.is_idle,
+        )
+
+    @property
+    def is_recovering(self) -> bool:
+        """Return whether a job is being restarted after a fault."""
+        return any(each.faulty for each in self.scheduler.history.faults.values())
+
+    def _hold_unconfirmed(self, session: Session) -> None:
+        for bind in self._unconfirmed:
+            each = bind.assignment
+            row = session.ledger.rows.get(each.node)
+            if row is not None and session.row_of(each.task) is None:
+                session.hold(replace(each, holding=replace(each.holding, row=row)))
+
+    def _annotate(self, found: GangInput, job: Job, assignment: Assignment) -> PlannedBind:
+        assert not assignment.allocations, "HAMi's devices belong to the extender"
+        node = self._context.informers.cache.nodes[assignment.node]
+        annotations = pod_annotations(job, assignment, found.npu_nodes.get(node.name), node)
+        if job.minimum > 1:
+            annotations[BOUND_MINIMUM_ANNOTATION] = str(job.minimum)
+        return PlannedBind(assignment, annotations)
+
+
+def _without_hami(job: Job, state: ClusterState) -> Job:
+    """Keep a job away from the devices that HAMi's scheduler or Springtide's extender allocates."""
+    for task in job.pending:
+        if not state.classifier.classify(task.pod).asks:
+            continue
+        if state.device_models.select(task.pod).requires_hami or job.resource in CHIP_RESOURCES:
+            error = "its devices are allocated by HAMi; set schedulerName to HAMi's scheduler"
+            return replace(job, error=job.error or f"pod {task.pod.name}: {error}")
+        nodes = state.tables.ledger.hami_nodes.values()
+        job = replace(job, excluded=tuple((each, "HAMi manages the node") for each in nodes))
+    return job

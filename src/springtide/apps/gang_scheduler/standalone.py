@@ -1,0 +1,184 @@
+"""`gang run`: binds the planned pods, and reports on the waiting ones."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler import conditions
+from springtide.apps.gang_scheduler.context import GangContext, ref_of
+from springtide.apps.gang_scheduler.controller import PERIOD_S, RETRY_S, GangController
+from springtide.apps.gang_scheduler.planner import PlannedBind
+from springtide.edge.cluster import ClusterError, ConflictError, ForbiddenError, InvalidObjectError
+from springtide.model.gang import GangApi, PodGroup
+from springtide.model.gang_job import Job, Waiting, WaitReason
+from springtide.model.pod import Pod
+from springtide.model.volumes import ClaimVolume, EphemeralVolume
+from springtide.wire.ascend.keys import ORDER_ANNOTATION
+
+MESSAGE_REFRESH_S: Final = 30.0
+"""How often the message of a waiting job is updated while the reason stays the same."""
+_STATUS_REQUESTS_MAX: Final = 4
+
+
+class StandaloneController(GangController):
+    """The scheduler of the pods that name it."""
+
+    def __init__(self, context: GangContext) -> None:
+        super().__init__(context)
+        self._node_locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._status_requests = asyncio.Semaphore(_STATUS_REQUESTS_MAX)
+        self._unsent: set[str] = set()
+        self._sent = asyncio.Event()
+        self._sent.set()
+        self._is_draining = False
+        self._reported: dict[str, tuple[Waiting, float]] = {}
+        self._group_statuses: dict[str, conditions.Status] = {}
+
+    def prepare(self, job: Job) -> Job:
+        """Reject pods that need more than a Binding to start."""
+        for task in job.pending:
+            if problem := self._unsupported(task.pod):
+                return replace(job, error=job.error or f"pod {task.pod.name}: {problem}")
+        return job
+
+    async def act(self) -> None:
+        """Start the cycle's writes, and give the binds a period to finish."""
+        if self._is_draining:
+            return
+        decisions = self.decisions
+        self.evict(decisions.result.evictions)
+        by_job = defaultdict(list)
+        for uid, bind in decisions.binds.items():
+            by_job[bind.assignment.job].append(bind.assignment)
+            self._unsent.add(uid)
+            self._sent.clear()
+        # The kubelet admits pods that arrive together in order of creation.
+        for bind in sorted(decisions.binds.values(), key=lambda e: e.assignment.task.pod.created):
+            self.start(
+                "bind", object(), partial(self._bind, decisions.jobs[bind.assignment.job], bind)
+            )
+        for key, placed in by_job.items():
+            message = f"Assigned {len(placed)} of {len(decisions.jobs[key].pending)} pending pods"
+            if known := [each.miss for each in placed if each.previous_node]:
+                message += f"; {known.count(None)} of {len(known)} return to their previous node"
+            self.record(decisions.jobs[key], "Scheduled", message, is_warning=False)
+        self._report_waiting()
+        self._report_groups()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PERIOD_S):
+                await self._sent.wait()
+
+    async def drain(self) -> None:
+        """Begin no more gangs, and finish those that are being bound."""
+        self._is_draining = True
+        await self._sent.wait()
+
+    async def _bind(self, job: Job, bind: PlannedBind) -> None:
+        """Repeat the same Binding for as long as an earlier attempt may have succeeded."""
+        uid, may_be_bound = bind.assignment.task.pod.uid, False
+        while self.unconfirmed.get(uid) is bind:
+            try:
+                if await self._send(bind):
+                    break
+            except ClusterError as error:
+                self.context.report_error("bind", error)
+                self.record(job, "FailedBinding", str(error))
+                may_be_bound |= not isinstance(error, ForbiddenError | InvalidObjectError)
+            self._mark_sent(uid)
+            await asyncio.sleep(RETRY_S)
+            if not may_be_bound and self.unconfirmed.get(uid) is bind:
+                del self.unconfirmed[uid]
+        self._mark_sent(uid)
+
+    def _mark_sent(self, uid: str) -> None:
+        self._unsent.discard(uid)
+        if not self._unsent:
+            self._sent.set()
+
+    async def _send(self, bind: PlannedBind) -> bool:
+        assignment, annotations = bind.assignment, dict(bind.annotations)
+        # The device plugin cannot tell which pod it serves, so binds to one node stay in order.
+        async with self._node_locks[assignment.node], self.requests:
+            if not self.context.is_leader():
+                return False
+            if assignment.grant is not None:
+                annotations[ORDER_ANNOTATION] = self.next_order()
+            pod = ref_of(assignment.task.pod)
+            await self.context.cluster.bind(pod, assignment.node, annotations=annotations)
+        return True
+
+    def _report_waiting(self) -> None:
+        before, self._reported = self._reported, {}
+        now_s = self.context.clock.monotonic_s()
+        if not self.unconfirmed:
+            self._node_locks.clear()
+        for key, waiting in self.decisions.result.waiting.items():
+            job, (shown, since_s) = self.decisions.jobs[key], before.get(key, (None, 0))
+            is_outdated = shown != waiting and now_s >= since_s + MESSAGE_REFRESH_S
+            if shown is None or shown.reason is not waiting.reason or is_outdated:
+                shown, since_s = waiting, now_s
+                self.record(job, "FailedScheduling", f"{waiting.reason}: {waiting.message}")
+            self._reported[key] = shown, since_s
+            # Most incomplete gangs are just being created; do not patch each of their pods.
+            is_brief = shown.reason is WaitReason.NOT_ENOUGH_PODS
+            condition = conditions.pod_condition(shown)
+            pods = [
+                pod
+                for index, pod in enumerate(task.pod for task in job.pending)
+                if (pod.scheduled_reason, pod.scheduled_message)
+                != (condition["reason"], condition["message"])
+                and (not is_brief or not index or pod.scheduled_reason)
+            ]
+            if pods:
+                self.start("pod_status", key, partial(self._mark_pods, key, pods))
+
+    async def _mark_pods(self, key: str, pods: Sequence[Pod]) -> None:
+        async with self._status_requests:
+            for pod in pods:
+                if key in self._reported and pod.uid not in self.unconfirmed:
+                    condition = conditions.pod_condition(self._reported[key][0])
+                    with suppress(ConflictError):  # The next cycle tries again.
+                        await conditions.write_pod_condition(self.context, pod, condition)
+
+    def _report_groups(self) -> None:
+        wanted: dict[str, tuple[PodGroup, conditions.Status]] = {}
+        if self.context.settings.enqueues:
+            for group in self.context.informers.cache.objects.pod_groups:
+                if group.api == GangApi.VOLCANO and group.phase in {"", "Pending"}:
+                    wanted[group.uid] = group, {"phase": "Inqueue"}
+        for job in self.decisions.jobs.values():
+            if job.group is not None and job.group.uid:
+                waiting, _ = self._reported.get(job.key, (None, 0))
+                if status := conditions.group_status(job, job.group.api, waiting):
+                    wanted[job.group.uid] = job.group, status
+        self._group_statuses = {k: v for k, v in self._group_statuses.items() if k in wanted}
+        for uid, (group, status) in wanted.items():
+            if self._group_statuses.get(uid) != status:
+                self.start("group_status", uid, partial(self._write_group, group, status))
+
+    async def _write_group(self, group: PodGroup, status: conditions.Status) -> None:
+        async with self._status_requests:
+            await conditions.write_group_status(self.context, group, status)
+        self._group_statuses[group.uid] = status
+        self.invalidate()  # The status may have changed again during the write.
+
+    def _unsupported(self, pod: Pod) -> str:
+        if pod.spec.device_claims:
+            return "resource claims are not supported; request the devices as resources"
+        claims = self.context.informers.cache.objects.storage.claims
+        for volume in pod.spec.volumes:
+            if isinstance(volume, ClaimVolume | EphemeralVolume):
+                name = (
+                    volume.claim
+                    if isinstance(volume, ClaimVolume)
+                    else f"{pod.name}-{volume.volume}"
+                )
+                claim = claims.get(f"{pod.namespace}/{name}")
+                if claim is not None and not claim.is_bound:
+                    return f"claim {name} is not bound; its volumeBindingMode must be Immediate"
+        return ""

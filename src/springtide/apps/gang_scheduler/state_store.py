@@ -1,0 +1,147 @@
+"""Publishes the scheduler's status, and keeps its affinity cache across restarts."""
+
+import math
+from collections import Counter
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler.context import GangContext
+from springtide.apps.gang_scheduler.planner import Decisions
+from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, ClusterError, NotFoundError, ObjectRef
+from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
+from springtide.model.config_map import ConfigMap
+from springtide.model.gang_job import WaitReason
+from springtide.wire.gang_state import (
+    CACHE_KEY,
+    STATUS_KEY,
+    WAITING_JOBS_MAX,
+    CacheEntry,
+    GangStatus,
+    QueueStatus,
+    WaitingJob,
+    config_map_name,
+    encode_cache,
+)
+
+INTERVAL_S: Final = 2.0
+HEARTBEAT_S: Final = 60.0
+MESSAGE_CHARS_MAX: Final = 1000
+_PROBLEMS_MAX: Final = 50
+
+
+def timestamp(unix_s: float) -> str:
+    """Return a time in the format of the Kubernetes API."""
+    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+class StateStore:
+    """Two ConfigMaps, each written at most every `INTERVAL_S` and only if it has changed."""
+
+    def __init__(self, context: GangContext, cache: AffinityCache) -> None:
+        self._context = context
+        self._cache = cache
+        self._wanted: dict[str, str] = {}
+        self._written: dict[str, str] = {}
+        self._status = GangStatus()
+        self._is_current = False
+        self._built_s = self._stamped_s = -math.inf
+
+    async def restore_cache(self) -> None:
+        """Load the cache of the previous leader. A failure costs only the preference."""
+        context, settings = self._context, self._context.settings
+        if not settings.persists_cache:
+            return
+        name = config_map_name(settings.scheduler_name, CACHE_KEY)
+        try:
+            found = await context.cluster.read(CONFIG_MAP, name, namespace=settings.namespace)
+            for each in msgspec.json.decode(found.data.get(CACHE_KEY, ""), type=list[CacheEntry]):
+                self._cache.restore(each.owner, each.nodes, touched_s=each.seen)
+        except NotFoundError:
+            pass
+        except (ClusterError, msgspec.DecodeError, RecursionError) as error:
+            context.report_error("restore_cache", error)
+
+    def invalidate(self) -> None:
+        """Note that a cycle has run."""
+        self._is_current = False
+
+    def changes(self, decisions: Decisions) -> dict[str, str]:
+        """Return the texts to write, by key. Must not be called during a cycle."""
+        context, now_s = self._context, self._context.clock.monotonic_s()
+        if not self._is_current and now_s >= self._built_s + INTERVAL_S:
+            self._is_current, self._built_s = True, now_s
+            status = self._build_status(decisions)
+            self._export(status, decisions)
+            if status != self._status or now_s >= self._stamped_s + HEARTBEAT_S:
+                self._status, self._stamped_s = status, now_s
+                stamped = replace(status, time=timestamp(context.calendar.unix_s()))
+                self._wanted[STATUS_KEY] = msgspec.json.encode(stamped).decode()
+            if context.settings.persists_cache:
+                self._wanted[CACHE_KEY] = encode_cache(self._cache.committed, self._cache.touched)
+        return dict(self._wanted.items() - self._written.items())
+
+    async def write(self, key: str, text: str) -> None:
+        """Update or create one ConfigMap."""
+        cluster, namespace = self._context.cluster, self._context.settings.namespace
+        name, data = config_map_name(self._context.settings.scheduler_name, key), {key: text}
+        target = ObjectRef(resource=CONFIG_MAPS, namespace=namespace, name=name)
+        try:
+            await cluster.patch_data(target, data)
+        except NotFoundError:
+            await cluster.create_config_map(ConfigMap(namespace=namespace, name=name, data=data))
+        self._written[key] = text
+
+    def _build_status(self, decisions: Decisions) -> GangStatus:
+        metrics, waiting = self._context.metrics, decisions.result.waiting
+        jobs = (job for job in decisions.jobs.values() if job.key in waiting)
+        unreadable = (f"{key}: {why}" for key, why in self._context.informers.unreadable.items())
+        problems = (*decisions.problems, *unreadable)[:_PROBLEMS_MAX]
+        return GangStatus(
+            queues=tuple(
+                QueueStatus(
+                    name=each.queue.name,
+                    resource=resource,
+                    used=each.used[resource],
+                    demand=demand,
+                    fair_share=round(each.fair_share[resource], 2),
+                    limit=each.limit.get(resource),
+                )
+                for each in decisions.accounts
+                for resource, demand in sorted(each.demand.items())
+                if demand
+            ),
+            waiting=tuple(
+                WaitingJob(
+                    name=job.key,
+                    queue=job.queue[:MESSAGE_CHARS_MAX],
+                    running=len(job.running),
+                    pending=len(job.pending),
+                    reason=waiting[job.key].reason,
+                    message=waiting[job.key].message[:MESSAGE_CHARS_MAX],
+                )
+                for job in islice(jobs, WAITING_JOBS_MAX)
+            ),
+            waiting_count=len(waiting),
+            returned=metrics.returned,
+            misses=dict(metrics.misses),
+            hit_rate=metrics.hit_rate,
+            evictions=dict(metrics.evictions),
+            problems=tuple(each[:MESSAGE_CHARS_MAX] for each in problems),
+        )
+
+    def _export(self, status: GangStatus, decisions: Decisions) -> None:
+        metrics = self._context.metrics
+        reasons = Counter(each.reason for each in decisions.result.waiting.values())
+        for reason in WaitReason:
+            metrics.waiting.labels(reason).set(reasons[reason])
+        metrics.used.clear()
+        metrics.fair_share.clear()
+        for each in status.queues:
+            metrics.used.labels(each.name, each.resource).set(each.used)
+            metrics.fair_share.labels(each.name, each.resource).set(each.fair_share)
+        for problem in set(status.problems).difference(self._status.problems):
+            self._context.log("invalid_input", level="warning", message=problem)

@@ -1,0 +1,262 @@
+"""`gang volcano`: steers an unmodified Volcano to the planned nodes.
+
+Whole gangs are planned from the informer cache, and the planned binds are offered to Volcano, which
+keeps the last word: it binds the pods, and it must evict one victim before the rest of a preemption
+is carried out. An offer that it does not take expires.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler.context import GangContext, ref_of
+from springtide.apps.gang_scheduler.controller import GangController
+from springtide.apps.gang_scheduler.planner import PlannedBind
+from springtide.edge.cluster import ClusterError, MetadataPatch
+from springtide.engine.gang_scheduler.fair_share import SHORTAGES
+from springtide.model.gang_job import EvictionReason, Job, Task
+from springtide.wire.ascend.keys import ORDER_ANNOTATION, REAL_CHIPS_ANNOTATION
+from springtide.wire.volcano import (
+    ABSTAIN,
+    PERMIT,
+    READY_STATUSES,
+    JobRequest,
+    TaskRequest,
+    TaskStatus,
+    VictimsRequest,
+    VolcanoTask,
+)
+
+PLANNED_SCORE: Final = 1e10
+"""Volcano sums the scores of its plugins, and none comes near this."""
+OFFER_S: Final = 30.0
+BIND_S: Final = 120.0
+"""How long Volcano may take to bind a pod after its allocation was accepted."""
+EXCLUSION_S: Final = 300.0
+PLAN_WAIT_S: Final = 1.0
+_UNKNOWN_POD: Final = "Springtide has not seen the pod yet"
+
+Response = dict[str, object]
+
+
+class _Offer(msgspec.Struct, kw_only=True):
+    """What Volcano has done about one pending job.
+
+    `accepted` and `missed` have pod uids: those that it allocated, and those whose planned node it
+    did not consider. A job `is_dormant` from the expiry of an offer until Volcano asks again.
+    """
+
+    renewed_s: float
+    accepted: set[str] = set()
+    accepted_s: float = 0
+    missed: set[str] = set()
+    evictions: tuple[EvictionReason, ...] = ()
+    excluded: frozenset[str] = frozenset()
+    excluded_s: float = 0
+    is_dormant: bool = False
+
+
+class VolcanoController(GangController):
+    """Answers the extender's verbs from the latest cycle."""
+
+    def __init__(self, context: GangContext) -> None:
+        super().__init__(context)
+        self.planner.fair_share.evicts_for = self._evicts_for
+        self._offers: dict[str, _Offer] = {}
+        self._tasks: dict[str, tuple[Job, Task]] = {}
+        self._confirmed_victims: set[str] = set()
+        self._cycled = asyncio.Event()
+        self._waits_from_s = 0.0
+
+    def prepare(self, job: Job) -> Job:
+        """Leave out jobs that Volcano does not ask about, and nodes that it has rejected."""
+        offer = self._offers.get(job.key)
+        if not job.resource or (offer and offer.is_dormant):
+            return replace(job, pending=())
+        if offer and offer.excluded:
+            return replace(job, excluded=(*job.excluded, (offer.excluded, "rejected by Volcano")))
+        return job
+
+    async def act(self) -> None:
+        """Renew the offers, and evict for faults and for confirmed preemptions."""
+        decisions, now_s = self.decisions, self.context.clock.monotonic_s()
+        self._tasks = {
+            task.pod.uid: (job, task)
+            for job in decisions.jobs.values()
+            for task in job.tasks
+            if not task.pod.node_name
+        }
+        self._offers = {
+            key: self._offers.get(key) or _Offer(renewed_s=now_s)
+            for key in {job.key for job, _ in self._tasks.values()}
+        }
+        for bind in decisions.binds.values():
+            self._offers[bind.assignment.job].renewed_s = now_s
+        for key, offer in self._offers.items():
+            self._expire(decisions.jobs[key], offer, now_s)
+        self._confirmed_victims &= {each.task.pod.uid for each in decisions.result.evictions}
+        self.evict(
+            each
+            for each in decisions.result.evictions
+            if not each.preemptor or each.task.pod.uid in self._confirmed_victims
+        )
+        self._cycled.set()
+        self._cycled = asyncio.Event()
+
+    async def drain(self) -> None:
+        """Return at once, because Volcano does the binding."""
+
+    async def prioritize(self, request: TaskRequest) -> Response:
+        """Give the planned node a dominant score. An error makes Volcano skip these nodes."""
+        uid, scores, error = request.task.uid, {}, ""
+        job, task = await self._find(uid) or (None, None)
+        if job is None or task is None:
+            error = _UNKNOWN_POD
+        elif task.count and (node := self._planned_node(uid)):
+            if any(each.name == node for each in request.nodes or ()):
+                scores[node] = PLANNED_SCORE
+                self._offers[job.key].missed.discard(uid)
+            else:
+                error = self._miss(job, task)
+        elif task.count:
+            # Volcano looks for victims only on scored nodes, so a shortage is not an error here.
+            waiting = self.decisions.result.waiting.get(job.key)
+            error = waiting.message if waiting and waiting.reason not in SHORTAGES else ""
+        return {"nodeScore": scores, "errorMessage": error}
+
+    async def allocate(self, request: TaskRequest) -> Response:
+        """Accept a placement on the planned node, or make Volcano undo it."""
+        error = ""
+        if request.task.status in {TaskStatus.ALLOCATED, TaskStatus.PIPELINED}:
+            found = await self._find(request.task.uid)
+            error = await self._check(*found, request.task) if found else _UNKNOWN_POD
+        if error:
+            self.context.metrics.vetoes.inc()
+        return {"errorMessage": error}
+
+    async def deallocate(self, request: TaskRequest) -> Response:
+        """Note an undone allocation, or an eviction that confirms a planned preemption."""
+        uid, evictions = request.task.uid, self.decisions.result.evictions
+        if request.task.status == TaskStatus.RELEASING:
+            preemptors = {each.preemptor for each in evictions if each.task.pod.uid == uid}
+            self._confirmed_victims |= {
+                e.task.pod.uid for e in evictions if e.preemptor in preemptors
+            }
+        elif uid in self._tasks:
+            self._offers[self._tasks[uid][0].key].accepted.discard(uid)
+        return {"errorMessage": ""}
+
+    async def victims(self, request: VictimsRequest, reason: EvictionReason) -> Response:
+        """Return the evictees that the plan needs. The first request starts that plan."""
+        evictees = {
+            msgspec.json.decode(each, type=VolcanoTask).uid: each for each in request.evictees or ()
+        }
+        job, task = await self._find(request.evictor.uid) or (None, None)
+        if job is None or task is None:
+            return {"status": PERMIT, "victims": []}
+        if not task.count:
+            return {"status": ABSTAIN, "victims": []}
+        offer = self._offers[job.key]
+        if evictees and reason not in offer.evictions:
+            offer.evictions += (reason,)
+            self.invalidate()
+        evictions = self.decisions.result.evictions
+        uids = [each.task.pod.uid for each in evictions if each.preemptor == job.key]
+        return {"status": PERMIT, "victims": [evictees[uid] for uid in uids if uid in evictees]}
+
+    async def is_job_ready(self, request: JobRequest) -> Response:
+        """Hold a job back until it has Springtide's minimum, which may exceed `minMember`."""
+        index = request.job.task_status_index or {}
+        ready = sum(len(index.get(status) or ()) for status in READY_STATUSES)
+        allocated = (uid for uid in index.get(TaskStatus.ALLOCATED) or () if uid in self._tasks)
+        return {"status": all(ready >= self._tasks[uid][0].minimum for uid in allocated)}
+
+    async def _find(self, uid: str) -> tuple[Job, Task] | None:
+        """Return a pending pod, waiting briefly for the cycle that plans a new one."""
+        clock = self.context.clock
+        # Volcano's loop is blocked meanwhile, so a wait in vain is not repeated for every pod.
+        if uid not in self._tasks and clock.monotonic_s() >= self._waits_from_s:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(PLAN_WAIT_S):
+                    while uid not in self._tasks:
+                        await self._cycled.wait()
+            if uid not in self._tasks:
+                self._waits_from_s = clock.monotonic_s() + 10 * PLAN_WAIT_S
+        found = self._tasks.get(uid)
+        if found and (offer := self._offers[found[0].key]).is_dormant:
+            offer.is_dormant = False
+            self.invalidate()
+        return found
+
+    async def _check(self, job: Job, task: Task, placed: VolcanoTask) -> str:
+        if not task.count:
+            return ""
+        node, bind = self._planned_node(placed.uid), self.unconfirmed.get(placed.uid)
+        is_pipelined = placed.status == TaskStatus.PIPELINED
+        if node and node != placed.node_name:
+            # Volcano would try nothing but the nominated node again.
+            if placed.pod and placed.pod.status.nominated_node_name == placed.node_name:
+                clear = partial(self.context.cluster.patch_status, ref_of(task.pod))
+                self.start("pod_status", placed.uid, partial(clear, {"nominatedNodeName": None}))
+            return self._miss(job, task)
+        if node and is_pipelined:
+            return ""
+        if bind is None:
+            waiting = self.decisions.result.waiting.get(job.key)
+            return waiting.message if waiting else f"job {job.key} has no plan yet"
+        offer = self._offers[job.key]
+        offer.accepted.add(placed.uid)
+        offer.accepted_s = self.context.clock.monotonic_s()
+        offer.missed.discard(placed.uid)
+        return await self._annotate(bind, placed.pod_annotations or {})
+
+    async def _annotate(self, bind: PlannedBind, known: dict[str, str]) -> str:
+        """Put the annotations on the pod. `known` are those in Volcano's copy of it."""
+        wanted: dict[str, str | None] = dict(bind.annotations)
+        if bind.assignment.grant is not None:
+            wanted.setdefault(REAL_CHIPS_ANNOTATION, None)
+            wanted[ORDER_ANNOTATION] = known.get(ORDER_ANNOTATION) or self.next_order()
+        changed = {key for key, value in wanted.items() if known.get(key) != value}
+        if not changed:
+            return ""
+        try:
+            await self.context.cluster.patch(
+                ref_of(bind.assignment.task.pod), MetadataPatch(wanted)
+            )
+        except ClusterError as error:
+            self.context.report_error("annotate", error)
+            return str(error)
+        # Volcano's Binding would write the old values back. Its next session has the new ones.
+        return "" if changed.isdisjoint(known) else "the pod has annotations of an earlier plan"
+
+    def _miss(self, job: Job, task: Task) -> str:
+        self._offers[job.key].missed.add(task.pod.uid)
+        return f"the plan of {job.key} puts rank {task.rank} on {self._planned_node(task.pod.uid)}"
+
+    def _planned_node(self, uid: str) -> str:
+        bind = self.unconfirmed.get(uid)
+        return bind.assignment.node if bind else self.decisions.reserved.get(uid, "")
+
+    def _evicts_for(self, job: Job) -> Sequence[EvictionReason]:
+        offer = self._offers.get(job.key)
+        return offer.evictions if offer else ()
+
+    def _expire(self, job: Job, offer: _Offer, now_s: float) -> None:
+        uids = {task.pod.uid for task in job.tasks} & self.unconfirmed.keys()
+        if now_s >= offer.excluded_s + EXCLUSION_S:
+            offer.excluded = frozenset()
+        offer.accepted &= uids
+        offer.missed &= uids
+        is_binding = offer.accepted and now_s < offer.accepted_s + BIND_S
+        if not uids or is_binding or now_s < offer.renewed_s + OFFER_S:
+            return
+        offer.excluded |= {self._planned_node(uid) for uid in offer.missed}
+        offer.excluded_s, offer.is_dormant = now_s, True
+        for uid in uids:
+            del self.unconfirmed[uid]
+        self.context.log("offer_expired", job=job.key, rejected_nodes=sorted(offer.excluded))

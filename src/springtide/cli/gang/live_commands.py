@@ -1,0 +1,133 @@
+"""Options of `springtide gang run`, `gang volcano` and `gang status`."""
+
+import os
+import re
+from collections.abc import Callable
+from typing import Any, Final
+
+import click
+
+from springtide.cli.options import SuggestingChoice
+
+_Command = Callable[..., Any]
+_NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+_SETTINGS: Final = {"show_default": True}
+
+
+def _check_name(_ctx: click.Context, _param: click.Parameter, value: str) -> str:
+    if not _NAME.fullmatch(value):
+        raise click.BadParameter("use up to 63 lowercase letters, digits and '-'.")
+    return value
+
+
+def _identity(name: str = "springtide-gang", namespace: str = "kube-system") -> _Command:
+    def decorate(command: _Command) -> _Command:
+        for option in (
+            click.option("--context", default="", help="The kubeconfig context to use."),
+            click.option(
+                "--kubeconfig", default="", metavar="FILE", help="Path of the kubeconfig file."
+            ),
+            click.option(
+                "-n",
+                "--namespace",
+                default=namespace,
+                callback=_check_name,
+                help="Namespace in which the scheduler keeps its state.",
+            ),
+            click.option(
+                "--scheduler-name",
+                default=name,
+                callback=_check_name,
+                help="The schedulerName of the pods to schedule.",
+            ),
+        ):
+            command = option(command)
+        return command
+
+    return decorate
+
+
+_config: Final = click.option(
+    "--config", metavar="FILE", help="A volcano-scheduler.conf; only its init-params are read."
+)
+_persist_cache: Final = click.option(
+    "--persist-cache/--no-persist-cache",
+    default=True,
+    help="Keep previous nodes in a ConfigMap, so that evicted jobs return after a restart.",
+)
+
+
+@click.command("run", context_settings=_SETTINGS)
+@_identity()
+@_config
+@_persist_cache
+@click.option(
+    "--preempt/--no-preempt", default=True, help="Evict jobs of lower priority in the same queue."
+)
+@click.option(
+    "--reclaim/--no-reclaim", default=True, help="Evict jobs of queues above their fair share."
+)
+@click.option(
+    "--enqueue",
+    is_flag=True,
+    help="Admit all new Volcano PodGroups. Volcano Jobs need this if Volcano's scheduler is not running.",
+)
+@click.option(
+    "--leader-elect/--no-leader-elect", default=True, help="Schedule only while holding a Lease."
+)
+@click.option("--address", default=":8086", help="Address of /metrics, /healthz and /readyz.")
+def run(**flags: Any) -> None:
+    """Run the gang scheduler in a cluster.
+
+    Binds the pods that name it, by whole gangs and queues, and returns evicted ranks to their
+    previous nodes. Runs until SIGTERM or SIGINT.
+    """
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    from springtide.cli.gang import serve  # noqa: PLC0415 - keeps --help fast
+
+    serve.run_standalone(flags)
+
+
+@click.command("volcano", context_settings=_SETTINGS)
+@_identity("volcano", "volcano-system")
+@_config
+@_persist_cache
+@click.option(
+    "--address",
+    default="127.0.0.1:8087",
+    help="Address of the extender. It has no authentication, so keep it on loopback.",
+)
+@click.option(
+    "--metrics-address",
+    default="",
+    help="A second address for /metrics, /healthz and /readyz only, such as :8086.",
+)
+def volcano(**flags: Any) -> None:
+    """Serve as the HTTP extender of Volcano's scheduler.
+
+    Run it as a sidecar. It plans whole gangs, chooses chips and rejects any other allocation.
+    """
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    from springtide.cli.gang import serve  # noqa: PLC0415 - keeps --help fast
+
+    serve.run_volcano(flags)
+
+
+@click.command("status", context_settings=_SETTINGS)
+@_identity()
+@click.option(
+    "-o",
+    "--output",
+    type=SuggestingChoice(("table", "json", "yaml")),
+    default="table",
+    help="Output format.",
+)
+@click.pass_context
+def status(ctx: click.Context, /, **flags: Any) -> None:
+    """Show queues, waiting jobs and the hit rate.
+
+    Exits with 1 if the scheduler has written no status for five minutes.
+    """
+    from springtide.cli.gang.status import show_status  # noqa: PLC0415 - keeps --help fast
+
+    ctx.exit(0 if show_status(**flags) else 1)

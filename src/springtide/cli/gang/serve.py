@@ -1,0 +1,100 @@
+"""Turns the flags of `gang run` and `gang volcano` into a service, connects, and serves."""
+
+import socket
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler.context import GangContext, GangSettings
+from springtide.apps.gang_scheduler.server import standalone_service, volcano_service
+from springtide.cli.exit_codes import USAGE, CommandError
+from springtide.cli.serving import read_config_document, run_server
+from springtide.edge import kube
+from springtide.edge.json_log import Log
+from springtide.edge.kube.connection import REQUEST_TIMEOUT_S
+from springtide.edge.machine import (
+    MachineClock,
+    MachineWallClock,
+    SeededRng,
+    random_bytes,
+    random_seed,
+)
+from springtide.model.gang_job import GangConfig
+from springtide.runtime.leader_election import LeaderElectionConfig
+from springtide.runtime.service import Service, open_listeners, serve, shutdown_event
+from springtide.state.informers import ClusterInformers
+from springtide.wire.ascend.init_params import read_volcano_config
+
+Flags = Mapping[str, Any]
+
+
+def run_standalone(flags: Flags) -> None:
+    """Schedule until SIGTERM or SIGINT."""
+    settings = replace(
+        _settings(flags),
+        preempts=flags["preempt"],
+        reclaims=flags["reclaim"],
+        enqueues=flags["enqueue"],
+    )
+    election = LeaderElectionConfig(
+        namespace=settings.namespace,
+        name=settings.scheduler_name,
+        identity=f"{socket.gethostname()}_{random_bytes(8).hex()}",
+        is_beside=False,
+    )
+    service = partial(standalone_service, election=election if flags["leader_elect"] else None)
+    run_server(partial(_serve, flags, settings, service))
+
+
+def run_volcano(flags: Flags) -> None:
+    """Answer Volcano until SIGTERM or SIGINT."""
+    run_server(partial(_serve, flags, _settings(flags), volcano_service))
+
+
+def _settings(flags: Flags) -> GangSettings:
+    return GangSettings(
+        scheduler_name=flags["scheduler_name"],
+        namespace=flags["namespace"],
+        config=_read_config(flags["config"]) if flags["config"] else GangConfig(),
+        persists_cache=flags["persist_cache"],
+    )
+
+
+def _read_config(path: str) -> GangConfig:
+    _, value = read_config_document(path)
+    if not isinstance(value, dict) or value.keys().isdisjoint(
+        {"actions", "tiers", "configurations"}
+    ):
+        raise CommandError(
+            f"{path}: expected the content of volcano-scheduler.conf, with init-params under "
+            "`configurations`.",
+            USAGE,
+        )
+    config, errors = read_volcano_config(msgspec.json.encode(value).decode())
+    if errors:
+        raise CommandError(f"{path}: {errors[0]}", USAGE)
+    return config
+
+
+async def _serve(
+    flags: Flags, settings: GangSettings, service: Callable[[GangContext], Service], log: Log
+) -> None:
+    timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
+    access = kube.ConnectionOptions(
+        kubeconfig=flags["kubeconfig"], context=flags["context"], timeout_s=REQUEST_TIMEOUT_S
+    )
+    with open_listeners(flags["address"], flags.get("metrics_address", "")) as listeners:
+        async with await kube.connect(access) as connection:
+            cluster = kube.KubeCluster(connection, waiting=timing)
+            context = GangContext(
+                cluster=cluster,
+                informers=ClusterInformers(cluster, log=log, with_preferences=True),
+                settings=settings,
+                clock=timing.clock,
+                calendar=MachineWallClock(),
+                log=log,
+            )
+            await serve(service(context), listeners, shutdown_event(), log=log)

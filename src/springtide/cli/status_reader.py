@@ -1,0 +1,53 @@
+"""Reads the ConfigMap in which a controller publishes its status."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+
+from springtide.cli.exit_codes import DENIED, INCOMPLETE, UNREACHABLE, USAGE, CommandError
+from springtide.edge import kube
+from springtide.edge.cluster import (
+    CONFIG_MAP,
+    ClusterError,
+    ForbiddenError,
+    KubeconfigError,
+    NotFoundError,
+)
+from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
+from springtide.model.config_map import ConfigMap
+
+STALE_S: Final = 300.0
+
+
+def read_config_map(
+    kubeconfig: str, context: str, namespace: str, names: Sequence[str], *, remedy: str
+) -> ConfigMap:
+    """Return the first of the named ConfigMaps that exists, or raise `CommandError`."""
+
+    async def read() -> ConfigMap:
+        access = kube.ConnectionOptions(kubeconfig=kubeconfig, context=context, timeout_s=30.0)
+        async with await kube.connect(access) as connection:
+            timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
+            cluster = kube.KubeCluster(connection, waiting=timing)
+            for name in names:
+                with suppress(NotFoundError):
+                    return await cluster.read(CONFIG_MAP, name, namespace=namespace)
+        message = f"Namespace {namespace} has no ConfigMap {' or '.join(names)}. {remedy}"
+        raise CommandError(message, INCOMPLETE)
+
+    try:
+        return asyncio.run(read())
+    except ClusterError as error:
+        code = DENIED if isinstance(error, ForbiddenError) else UNREACHABLE
+        raise CommandError(
+            str(error), USAGE if isinstance(error, KubeconfigError) else code
+        ) from error
+
+
+def is_stale(time: str) -> bool:
+    """Return whether an RFC 3339 time is invalid or older than `STALE_S`."""
+    with suppress(ValueError):
+        return MachineWallClock().unix_s() - datetime.fromisoformat(time).timestamp() > STALE_S
+    return True

@@ -1,0 +1,89 @@
+"""The requests of Volcano's extender plugin. Fields that Springtide does not read are skipped."""
+
+from enum import IntEnum
+from typing import Final
+
+import msgspec
+
+
+class TaskStatus(IntEnum):
+    """The states of a task in a Volcano session."""
+
+    PENDING = 1
+    ALLOCATED = 2
+    PIPELINED = 4
+    BINDING = 8
+    BOUND = 16
+    RUNNING = 32
+    RELEASING = 64
+    SUCCEEDED = 128
+
+
+READY_STATUSES: Final = frozenset(TaskStatus) - {
+    TaskStatus.PENDING,
+    TaskStatus.PIPELINED,
+    TaskStatus.RELEASING,
+}
+ABSTAIN: Final = 0
+PERMIT: Final = 1
+
+
+class _PodStatus(msgspec.Struct, frozen=True, rename="camel"):
+    nominated_node_name: str = ""
+
+
+class _Pod(msgspec.Struct, frozen=True):
+    status: _PodStatus = _PodStatus()
+
+
+class VolcanoTask(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
+    """A pod. Volcano's Binding will carry `pod_annotations`, as of the start of its session."""
+
+    uid: str = msgspec.field(name="UID")
+    status: int
+    node_name: str = ""
+    pod: _Pod | None = None
+    pod_annotations: dict[str, str] | None = None
+
+
+class _Node(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    name: str
+
+
+class _Job(msgspec.Struct, frozen=True, rename="pascal"):
+    task_status_index: dict[int, dict[str, msgspec.Raw] | None] | None = None
+
+
+class TaskRequest(msgspec.Struct, frozen=True):
+    """The body of prioritize, allocateFunc and deallocateFunc; only the first has nodes."""
+
+    task: VolcanoTask
+    nodes: list[_Node] | None = None
+
+
+class VictimsRequest(msgspec.Struct, frozen=True):
+    """The body of preemptable and reclaimable. Victims must be echoed whole."""
+
+    evictor: VolcanoTask
+    evictees: list[msgspec.Raw] | None = None
+
+
+class JobRequest(msgspec.Struct, frozen=True):
+    """The body of jobReady."""
+
+    job: _Job
+
+
+class IgnoredRequest(msgspec.Struct, frozen=True):
+    """Any JSON object."""
+
+
+NEUTRAL_RESPONSES: Final[dict[str, dict[str, object]]] = {
+    "onSessionOpen": {},
+    "onSessionClose": {},
+    "predicate": {"status": "", "code": 0},
+    "queueOverused": {"overused": False},
+    "jobEnqueueable": {"status": ABSTAIN},
+    "jobEnqueued": {},
+}
+"""The verbs on which Springtide has no opinion."""
