@@ -20,7 +20,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, open_cluster_state
 from springtide.state.completeness import is_complete, missing_objects, scope_problems
 from springtide.state.device_problems import device_problems, webhook_remedy
-from springtide.state.gang_fit import GangFitCache
+from springtide.state.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.inputs import input_report
 from springtide.state.registry import PlacementPolicies
 from springtide.state.remedies import config_remedy
@@ -54,7 +54,10 @@ def run(
         found, policies=policies, calls=None, clock=clock, onlooker=onlooker
     ) as stage:
         pods = select_pods(found, stage.picture, names)
-        explainer = _PodExplainer(stage, request, clock)
+        jobs = find_policy_jobs(found, stage)
+        ground = ExistingNodes(stage.tables, Overlay(stage.picture.ledger), stage.classifier)
+        gangs = GangFitCache(stage.picture.gangs, ground, jobs)
+        explainer = _PodExplainer(stage, request, clock, gangs)
         entries = _merge_equal(map(explainer.answer, _with_progress(pods, onlooker.progress)))
     _log_results(entries, onlooker.tell)
     account = stage.heard.account()
@@ -68,6 +71,7 @@ def run(
         *scope_problems(
             stage.problems, lambda each: not names.pods and names.namespace in {"", each}
         ),
+        *(jobs.problems if jobs else ()),
         *missing_objects(found, evaluated),
         *device_problems(evaluated, found, stage.device_models),
     )
@@ -106,8 +110,10 @@ def _with_progress(
 class _PodExplainer:
     """Explains pods, caching the result per pod class and state."""
 
-    def __init__(self, stage: ClusterState, request: WhyRequest, clock: Clock) -> None:
-        self._stage = stage
+    def __init__(
+        self, stage: ClusterState, request: WhyRequest, clock: Clock, gangs: GangFitCache
+    ) -> None:
+        self._state = stage
         self._request = request
         self._overlay = Overlay(stage.picture.ledger)
         self._scene = ExplainInput(
@@ -118,29 +124,28 @@ class _PodExplainer:
             groups=stage.picture.groups,
             clock=clock,
         )
-        ground = ExistingNodes(stage.tables, self._overlay, stage.classifier)
-        self._gangs = GangFitCache(stage.picture.gangs, ground)
+        self._gangs = gangs
         self._known: dict[tuple[PodClass, State], ClassExplanation] = {}
 
     def answer(self, who: SelectedPod) -> PodWhy:
         if who.state not in _EVALUATED_STATES:
-            return describe_inactive(who, self._stage, is_well=who.state in _SCHEDULED_STATES)
-        return self._told(who).about(who, self._gangs.of(who.pod))
+            return describe_inactive(who, self._state, is_well=who.state in _SCHEDULED_STATES)
+        return self._explain_selected(who).about(who, self._gangs.of(who.pod))
 
-    def _told(self, who: SelectedPod) -> ClassExplanation:
+    def _explain_selected(self, who: SelectedPod) -> ClassExplanation:
         if who.pod.uid in self._overlay.ledger.holdings:
             # A nominated pod must not compete with its own reservation.
             with self._overlay.trial():
                 self._overlay.release(who.pod.uid)
                 return self._explained(who)
-        key = (self._stage.classifier.classify(who.pod), who.state)
+        key = (self._state.classifier.classify(who.pod), who.state)
         if key not in self._known:
             self._known[key] = self._explained(who)
         return self._known[key]
 
     def _explained(self, who: SelectedPod) -> ClassExplanation:
         found = explain(who.pod, self._scene)
-        stage = self._stage
+        stage = self._state
         return compose_explanation(
             who.pod,
             found,
@@ -156,10 +161,10 @@ class _PodExplainer:
         there = ExistingRows(
             overlay=self._overlay,
             below=self._overlay.ledger.count,
-            evictable=self._stage.picture.evictable,
+            evictable=self._state.picture.evictable,
         )
         return failed_scheduling_message(
-            pod, found.pod_class, tables=self._stage.tables, there=there
+            pod, found.pod_class, tables=self._state.tables, there=there
         )
 
 

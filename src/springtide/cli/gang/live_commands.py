@@ -1,6 +1,5 @@
 """Options of `springtide gang run`, `gang volcano` and `gang status`."""
 
-import os
 import re
 from collections.abc import Callable
 from typing import Any, Final
@@ -82,7 +81,6 @@ def run(**flags: Any) -> None:
     Binds the pods that name it, by whole gangs and queues, and returns evicted ranks to their
     previous nodes. Runs until SIGTERM or SIGINT.
     """
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from springtide.cli.gang import serve  # noqa: PLC0415 - keeps --help fast
 
     serve.run_standalone(flags)
@@ -107,7 +105,6 @@ def volcano(**flags: Any) -> None:
 
     Run it as a sidecar. It plans whole gangs, chooses chips and rejects any other allocation.
     """
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from springtide.cli.gang import serve  # noqa: PLC0415 - keeps --help fast
 
     serve.run_volcano(flags)

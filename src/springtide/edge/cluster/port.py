@@ -88,9 +88,7 @@ class Cluster(Protocol):
         """Update the count and last timestamp of an event."""
         ...
 
-    async def read_lease(self, namespace: str, name: str) -> Lease:
-        """Get a lease."""
-        ...
+    async def read_lease(self, namespace: str, name: str) -> Lease: ...
 
     async def create_lease(self, lease: Lease) -> Lease:
         """Create a lease and return it with its version. Raises `AlreadyExistsError`."""
@@ -108,9 +106,7 @@ class Cluster(Protocol):
         """Merge keys into a ConfigMap, where None removes one, and return the result."""
         ...
 
-    async def read_scale(self, target: ObjectRef) -> WorkloadScale:
-        """Get a workload's scale subresource."""
-        ...
+    async def read_scale(self, target: ObjectRef) -> WorkloadScale: ...
 
 
 class SchedulerCluster(Cluster, Protocol):

@@ -14,19 +14,19 @@ from springtide.policies.gang.chips import WHOLE_NODE, WholeChips
 from springtide.policies.gang.topology import Arrangement, TopologyPolicy, workers_of
 from springtide.wire.ascend.values import invalid_value, parse_integer
 
-_LEVELS_ANNOTATION: Final = "huawei.com/affinity-config"
+LEVELS_ANNOTATION: Final = "huawei.com/affinity-config"
 _TREE_LABEL: Final = "huawei.com/topotree"
-_FIELD: Final = f'metadata.annotations["{_LEVELS_ANNOTATION}"]'
+_FIELD: Final = f'metadata.annotations["{LEVELS_ANNOTATION}"]'
 _BLOCK_RESTART_CYCLES: Final = 6
 
 
 def multilevel(job: Job, config: GangConfig) -> GangPolicy:
     """Return the policy, or raise an error if the job's levels are invalid or match no tree."""
-    sizes = _block_sizes(job.annotations.get(_LEVELS_ANNOTATION, ""), len(workers_of(job)))
+    sizes = _block_sizes(job.annotations.get(LEVELS_ANNOTATION, ""), len(workers_of(job)))
     trees = _trees(config, len(sizes))
     if not trees:
         raise InvalidJobError(
-            f"{_LEVELS_ANNOTATION} uses level{len(sizes)}, which no network tree has; "
+            f"{LEVELS_ANNOTATION} uses level{len(sizes)}, which no network tree has; "
             "add the level to resource-level-config in init-params"
         )
     labels = " or ".join(", ".join(level.label for level in each) for each in trees.values())
@@ -57,7 +57,9 @@ def _trees(config: GangConfig, depth: int) -> Mapping[str, Sequence[ResourceLeve
     return {name: levels for name, levels in config.resource_levels.items() if len(levels) >= depth}
 
 
-def _arrangements(sizes: Sequence[int], session: Session, count: int) -> list[Arrangement]:
+def _arrangements(
+    sizes: Sequence[int], session: Session, _job: Job, count: int
+) -> list[Arrangement]:
     # A job that names only level 1 still stays in one level-2 group if it can.
     options = [[*sizes, count], sizes] if len(sizes) == 1 else [sizes]
     return [_arrangement(each, session, count) for each in options]
