@@ -21,6 +21,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from tools.replay import (
     autoscaler,
+    autoscaler_cluster_state,
     autoscaler_scale_up,
     base,
     configurations,
@@ -145,6 +146,7 @@ PLAIN: dict[str, Callable[[Case], list[str]]] = {
 }
 AUTOSCALER: Mapping[str, Callable[[Case], list[str]]] = {
     **autoscaler.REPLAYS,
+    "cluster-state": autoscaler_cluster_state.replay_cluster_state,
     "scale-up": autoscaler_scale_up.replay_scale_up,
 }
 REPLAYS: dict[str, Replay] = {

@@ -103,7 +103,7 @@ def _answer(given: Case, parts: DecodeCache) -> NodeEstimate:
 
 def _pods(given: Case) -> list[Case]:
     """Return every pod of a case, replicas once."""
-    pods = [each["pod"] for each in (*given["pods"], *given["pendingPods"])]
+    pods = [each["pod"] for each in (*given.get("pods", ()), *given.get("pendingPods", ()))]
     return [*pods, *given.get("template", {}).get("pods", ())]
 
 

@@ -1,0 +1,1 @@
+"""The node autoscaler. `server` runs it, and `controller` is its loop."""

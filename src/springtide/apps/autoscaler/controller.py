@@ -1,0 +1,335 @@
+"""The autoscaler's loop: observe, delete what is drained or broken, simulate, then scale.
+
+Only the loop calls the provider. After a crash, the provider's targets, the taints and the status
+ConfigMap are enough to continue.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
+from springtide.apps.autoscaler.nodes import NodeTracker
+from springtide.apps.autoscaler.scale_down import ScaleDownActuator
+from springtide.apps.autoscaler.simulation import (
+    GroupIncrease,
+    Simulation,
+    SimulationInput,
+    Simulator,
+    needs_node,
+)
+from springtide.apps.autoscaler.status import StatusPublisher
+from springtide.base.errors import SpringtideError
+from springtide.edge.cluster import ClusterError
+from springtide.edge.json_log import log_exception
+from springtide.edge.providers.port import CompanionProvider, NodeGroupProvider, ProviderError
+from springtide.engine.autoscaler.registry import ClusterRegistry, GroupState
+from springtide.engine.scaleup.decision import GroupScaleUp
+from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED, triggered_message
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.model.pod import Pod
+from springtide.model.provider import InstanceState, ProviderGroup
+from springtide.model.rejection import Rejection
+from springtide.wire.pools import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
+
+T = TypeVar("T")
+
+PROVIDER_TIMEOUT_S: Final = 120.0
+DELETION_S: Final = 300.0
+"""A deleted instance that the provider still lists is ignored for this long."""
+BATCH_S: Final = 0.5
+"""A loop starts this long after its trigger, so that the pods of a workload are planned together."""
+
+_BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
+_UNHEALTHY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
+
+
+class AutoscalerController:
+    """The autoscaler during one term of leadership.
+
+    `offload` runs the simulation. A thread keeps the lease and the watches alive meanwhile.
+    """
+
+    def __init__(
+        self,
+        context: AutoscalerContext,
+        provider: NodeGroupProvider,
+        offload: Callable[[Callable[[], Simulation]], Awaitable[Simulation]] = asyncio.to_thread,
+    ) -> None:
+        self._context = context
+        self._settings = settings = context.settings
+        self._cache = context.informers.cache
+        self._provider = provider
+        self._companion = provider if isinstance(provider, CompanionProvider) else None
+        self._offload = offload
+        status_name = settings.status_config_map or (
+            COMPANION_STATUS_CONFIG_MAP if self._companion else STATUS_CONFIG_MAP
+        )
+        self._wake = asyncio.Event()
+        self._is_stopped = False
+        self._registry = ClusterRegistry(settings.registry)
+        self._nodes = NodeTracker(self._cache, settings)
+        self._events = AutoscalerEvents(context, status_name)
+        self._status = StatusPublisher(context, self._registry, status_name)
+        self._simulator = Simulator(context, is_companion=self._companion is not None)
+        self._actuator = ScaleDownActuator(context, self._events, self._wake.set)
+        self._input: SimulationInput | None = None
+        self._simulation = Simulation()
+        self._deleted_s: dict[str, float] = {}
+        self._would_add: dict[str, int] = {}
+
+    async def run(self) -> None:
+        """Loop until `stop` is called: at each scan interval, and when a pod becomes unschedulable."""
+        self._context.informers.on_pod = self._on_pod
+        events = asyncio.create_task(self._events.run())
+        try:
+            while not self._is_stopped:
+                self._wake.clear()
+                await self.run_once()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(self._settings.scan_s):
+                        await self._wake.wait()
+                        await asyncio.sleep(BATCH_S)
+        finally:
+            self._actuator.abort(self._actuator.drains, "the autoscaler is stopping")
+            events.cancel()
+
+    def stop(self) -> None:
+        """Make `run` return after the current loop."""
+        self._is_stopped = True
+        self._wake.set()
+
+    async def run_once(self) -> None:
+        """Run one loop. An error pauses scale-down and is reported, not raised."""
+        context, metrics = self._context, self._context.metrics
+        metrics.last_activity.labels("main").set(self._now_s())
+        with metrics.duration.labels("main").time():
+            try:
+                paused = await self._reconcile()
+            except Exception as error:  # noqa: BLE001 - the next loop may succeed
+                paused = self._report(error)
+            if paused:
+                self._actuator.abort(self._actuator.drains, paused)
+                self._simulator.scale_down.reset()
+                self._input, self._simulation = None, Simulation()
+            elif unreadable := context.informers.unreadable:
+                name = min(unreadable)
+                paused = f"No node is removed while {name} cannot be read: {unreadable[name]}"
+            try:
+                await self._status.publish(self._simulation, paused, self._now_s())
+            except ClusterError as error:
+                self._report(error)
+
+    async def _reconcile(self) -> str:
+        """Return why autoscaling is paused, or an empty string."""
+        context = self._context
+        context.informers.flush()
+        if context.informers.is_stale:
+            return f"The cache is out of date: {context.informers.stale_reason}"
+        await self._status.restore()
+        await self._observe()
+        if not context.may_remove:
+            self._actuator.abort(self._actuator.drains, "the cluster state is incomplete")
+        elif any([await self._shrink(each) for each in self._registry.groups.values()]):
+            await self._observe()
+        given = self._simulation_input()
+        manages_taints = context.may_write and self._companion is None
+        if manages_taints and await self._actuator.release_nodes(given.group_of):
+            # Planning now would add nodes for pods that fit once the cache has caught up.
+            return ""
+        if not self._registry.is_cluster_healthy:
+            message = "Cluster is unhealthy: too many nodes are unready."
+            self._events.record("ClusterUnhealthy", message, is_warning=True)
+            return message
+        await self._simulate(given)
+        await self._scale_up(self._simulation.increases)
+        planner = self._simulator.scale_down
+        if self._companion is not None and context.may_write:
+            await _call(self._companion.protect(self._cache.nodes, self._simulation.protected))
+        elif self._settings.is_dry_run or not self._simulation.increases:
+            self._actuator.start(planner, self._now_s())
+        if manages_taints:
+            await self._actuator.mark_candidates(given.group_of, planner.unneeded)
+        context.metrics.last_activity.labels("autoscaling").set(self._now_s())
+        return ""
+
+    async def _observe(self) -> None:
+        metrics, registry = self._context.metrics, self._registry
+        with metrics.duration.labels("cloudProviderRefresh").time():
+            groups = self._mark_deleted(await _call(self._provider.groups(self._cache.nodes)))
+        now_s = self._now_s()
+        for problem in self._nodes.update(groups, now_s):
+            code = problem.failure.code
+            reason = code[0].upper() + code[1:]
+            self._events.record(reason, problem.failure.message, problem.node, is_warning=True)
+            if problem.is_fatal:
+                registry.back_off(problem.group, problem.failure, now_s)
+                metrics.failed_scale_ups.labels(code).inc()
+        statuses = self._nodes.statuses
+        for failed in registry.update(list(statuses.values()), groups, now_s):
+            self._events.record(failed.reason, failed.message, is_warning=True)
+            metrics.failed_scale_ups.labels(failed.code).inc()
+        registry.adopt_scale_ups(now_s)
+        lost = [
+            name
+            for name, drain in self._actuator.drains.items()
+            if name not in statuses
+            or statuses[name].group != drain.removal.group
+            or self._cache.nodes[name].uid != drain.node.uid
+        ]
+        self._actuator.abort(lost, "it has left its group")
+
+    def _mark_deleted(self, groups: Sequence[ProviderGroup]) -> Sequence[ProviderGroup]:
+        """Hide a provider's lag, because a second deletion would lower the target twice."""
+        if not self._deleted_s:
+            return groups
+        oldest_s = self._now_s() - DELETION_S
+        listed = {each.id for group in groups for each in group.instances}
+        deleted = self._deleted_s = {
+            key: at_s for key, at_s in self._deleted_s.items() if key in listed and at_s > oldest_s
+        }
+        return [
+            replace(
+                group,
+                instances=tuple(
+                    replace(each, state=InstanceState.DELETING) if each.id in deleted else each
+                    for each in group.instances
+                ),
+            )
+            for group in groups
+        ]
+
+    async def _shrink(self, state: GroupState) -> bool:
+        """Make at most one call that lowers a group's target, and return whether there was one."""
+        group, name = state.provided, state.provided.name
+        spare = max(0, group.target - group.group.min_size)
+        broken = [*state.failed, *state.overdue][:spare]
+        drained = self._actuator.drained(self._nodes.groups[name].group, spare - len(broken))
+        ids = [*broken, *(each.node.provider_id for each in drained)]
+        unfulfilled = self._registry.unfulfilled(name)
+        if not (ids or unfulfilled) or not self._context.may_remove:
+            return False
+        try:
+            await _call(
+                self._provider.delete_instances(group, ids)
+                if ids
+                else self._provider.decrease_target(group, unfulfilled)
+            )
+        except ProviderError as error:
+            self._actuator.abort([each.node.name for each in drained], self._report(error))
+            if not drained:
+                reason = "DeleteUnregisteredFailed" if ids else "FailedToRevertScaleUp"
+                self._events.record(reason, f"Group {name}: {error}", is_warning=True)
+            return True
+        self._context.log("target_lowered", group=name, count=len(ids) or unfulfilled)
+        self._deleted_s |= dict.fromkeys(ids, self._now_s())
+        self._actuator.finish(drained)
+        for key in broken:
+            self._events.record("DeleteUnregistered", f"Removed unregistered node {key}")
+        self._context.metrics.unregistered_removed.inc(len(broken))
+        return True
+
+    def _simulation_input(self) -> SimulationInput:
+        groups, nodes = self._registry.groups, self._nodes.statuses.values()
+        return SimulationInput(
+            cache_version=self._cache.version,
+            groups=tuple(map(self._sized_group, groups)),
+            provided={name: each.provided for name, each in groups.items()},
+            group_of={node.name: node.group for node in nodes if node.group},
+            starting=frozenset(node.name for each in groups.values() for node in each.starting),
+            deleted=frozenset(node.name for node in nodes if node.is_deleted),
+            draining=frozenset(self._actuator.drains),
+        )
+
+    def _sized_group(self, name: str) -> SizedGroup:
+        registry, now_s = self._registry, self._now_s()
+        state = registry.groups[name]
+        closed = None if registry.is_healthy(name) else _UNHEALTHY
+        return replace(
+            self._nodes.groups[name],
+            size=state.target,
+            absent=max(0, state.target - state.provisioned),
+            upcoming=registry.arriving(name, now_s),
+            closed=_BACKOFF if registry.backoff(name, now_s) else closed,
+        )
+
+    async def _simulate(self, given: SimulationInput) -> None:
+        now_s = self._now_s()
+        if given != self._input or now_s >= self._simulation.expires_s:
+            self._simulation = await self._offload(partial(self._simulator.run, given, now_s))
+            self._input = given
+            for pods, message in self._simulation.unhelped:
+                self._events.record_pods(NOT_TRIGGERED, message, pods)
+
+    async def _scale_up(self, increases: Sequence[GroupIncrease]) -> None:
+        for each in increases:
+            if self._settings.is_dry_run and self._would_add.get(each.group) != each.count:
+                self._context.log(
+                    "would_scale_up", group=each.group, count=each.count, pods=len(each.pods)
+                )
+            if self._context.may_write:
+                self._wake.set()
+                # After a failure, the rest of the plan may serve only a part of a gang.
+                if not await self._increase(each):
+                    break
+        self._would_add = {each.group: each.count for each in increases}
+
+    async def _increase(self, increase: GroupIncrease) -> bool:
+        name, metrics = increase.group, self._context.metrics
+        group = self._registry.groups[name].provided
+        size, size_max = group.target + increase.count, group.group.max_size
+        try:
+            await _call(self._provider.increase_size(group, increase.count))
+        except ProviderError as error:
+            self._registry.back_off(name, error.failure, self._now_s())
+            metrics.failed_scale_ups.labels(error.failure.code).inc()
+            message = f"Scale-up failed for group {name}: {self._report(error)}"
+            self._events.record("FailedToScaleUpGroup", message, is_warning=True)
+            return False
+        self._registry.register_scale_up(name, increase.count, self._now_s())
+        self._actuator.delay(self._settings.delay_after_add_s)
+        metrics.scaled_up.inc(increase.count)
+        self._events.record(
+            "ScaledUpGroup",
+            f"Scale-up: group {name} size set to {size} instead of {group.target} (max: {size_max})",
+        )
+        step = GroupScaleUp(name=name, size_before=group.target, size_after=size)
+        self._events.record_pods(TRIGGERED, triggered_message([(step, size_max)]), increase.pods)
+        return True
+
+    def _on_pod(self, pod: Pod) -> None:
+        if not pod.node_name and needs_node(pod, self._settings):
+            known = self._cache.unbound.get(pod.key)
+            if known is None or not needs_node(known, self._settings):
+                self._wake.set()
+
+    def _report(self, error: Exception) -> str:
+        """Log and count an error, and return its message."""
+        if not isinstance(error, SpringtideError):
+            self._context.metrics.errors.labels("internalError").inc()
+            log_exception(self._context.log, "autoscaler", error)
+            return f"Internal error: {error!r}"
+        kind = "apiCallError" if isinstance(error, ClusterError) else "configurationError"
+        kind = "cloudProviderError" if isinstance(error, ProviderError) else kind
+        self._context.metrics.errors.labels(kind).inc()
+        self._context.log("autoscaler_error", is_fault=True, type=kind, message=str(error))
+        return str(error)
+
+    def _now_s(self) -> float:
+        return self._context.calendar.unix_s()
+
+
+async def _call(request: Awaitable[T]) -> T:
+    """Await a provider call. Raises `ProviderError`."""
+    try:
+        async with asyncio.timeout(PROVIDER_TIMEOUT_S):
+            return await request
+    except TimeoutError as error:
+        raise ProviderError(f"The provider did not respond in {PROVIDER_TIMEOUT_S:g} s.") from error
+    except ClusterError as error:
+        raise ProviderError(str(error), code="apiCallError") from error

@@ -1,0 +1,72 @@
+"""Prometheus metrics. Those that Cluster Autoscaler has keep its names, for existing dashboards."""
+
+from collections.abc import Mapping
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+
+
+class AutoscalerMetrics:
+    """The metrics of one process."""
+
+    def __init__(self) -> None:
+        self.registry = registry = CollectorRegistry()
+
+        def gauge(name: str, text: str, *labels: str, prefix: str = "cluster") -> Gauge:
+            return Gauge(f"{prefix}_autoscaler_{name}", text, labels, registry=registry)
+
+        def counter(name: str, text: str, *labels: str, prefix: str = "cluster") -> Counter:
+            return Counter(f"{prefix}_autoscaler_{name}", text, labels, registry=registry)
+
+        self.is_safe = gauge("cluster_safe_to_autoscale", "0 while autoscaling is paused.")
+        self.nodes = gauge("nodes_count", "Nodes by state.", "state")
+        self.groups = gauge("node_groups_count", "Node groups.", "node_group_type")
+        self.pending = gauge("unschedulable_pods_count", "Unschedulable pods.", "type")
+        self.min_size = gauge("node_group_min_count", "Minimum size of a group.", "node_group")
+        self.max_size = gauge("node_group_max_count", "Maximum size of a group.", "node_group")
+        self.target = gauge("node_group_target_count", "Target size of a group.", "node_group")
+        self.healthy = gauge("node_group_healthiness", "1 if a group is healthy.", "node_group")
+        self.backoff = gauge(
+            "node_group_backoff_status", "1 while a group is in backoff.", "node_group", "reason"
+        )
+        self.unneeded = gauge("unneeded_nodes_count", "Nodes that could be removed.")
+        self.unremovable = gauge("unremovable_nodes_count", "Nodes that have to stay.", "reason")
+        self.cooldown = gauge("scale_down_in_cooldown", "1 while scale-down is delayed.")
+        self.deleting = gauge("pending_node_deletions", "Nodes that are being drained.")
+        self.last_activity = gauge("last_activity", "Unix time of the latest run.", "activity")
+        self.errors = counter("errors_total", "Errors by type.", "type")
+        self.scaled_up = counter("scaled_up_nodes_total", "Nodes requested.")
+        self.scaled_down = counter("scaled_down_nodes_total", "Nodes removed.", "reason")
+        self.failed_scale_ups = counter("failed_scale_ups_total", "Failed scale-ups.", "reason")
+        self.evicted = counter("evicted_pods_total", "Pod evictions.", "eviction_result")
+        self.unregistered_removed = counter(
+            "old_unregistered_nodes_removed_count", "Deleted instances that never had a node."
+        )
+        self.duration = Histogram(
+            "cluster_autoscaler_function_duration_seconds",
+            "Duration of the loop (main) and its parts.",
+            ["function"],
+            registry=registry,
+        )
+        self.is_leader = gauge("leader", "1 while this process is the leader.", prefix="springtide")
+        self.awaiting_devices = gauge(
+            "device_unready_nodes",
+            "Ready nodes whose devices are not registered yet.",
+            "node_group",
+            prefix="springtide",
+        )
+        self.extender_calls = counter(
+            "extender_requests_total", "Calls of HTTP extenders.", "extender", prefix="springtide"
+        )
+        self.extender_failures = counter(
+            "extender_failures_total",
+            "Extender evaluations that failed, timed out or exceeded the budget.",
+            "extender",
+            prefix="springtide",
+        )
+
+
+def set_all(gauge: Gauge, values: Mapping[str, float]) -> None:
+    """Replace all series of a gauge that has one label."""
+    gauge.clear()
+    for label, value in values.items():
+        gauge.labels(label).set(value)

@@ -1,0 +1,206 @@
+"""Assigns nodes to the provider's groups, tracks their start-up, and builds the groups' templates."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.settings import AutoscalerSettings
+from springtide.engine.autoscaler.readiness import (
+    DeviceCheck,
+    check_devices,
+    extended_resources,
+    is_initialized,
+)
+from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, NodeStatus
+from springtide.engine.profiles.node_status import unix_s
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scheduler.dra.node_copy import slices_by_node
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.engine.templates.device_profiles import profile_of
+from springtide.model.device_profile import DeviceProfile, OnMismatch
+from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
+from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
+from springtide.model.resource_slices import ResourceSlice
+from springtide.state.cache import ClusterCache
+
+DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
+MISMATCH: Final = "deviceProfileMismatch"
+SAMPLES_MAX: Final = 8
+"""A template is built from at most this many nodes of its group."""
+
+_CONFIGURABLE: Final = (
+    "price",
+    "priority",
+    "template",
+    "profile",
+    "homogeneity",
+    "is_zero_or_max",
+    "ignored_taints",
+    "limits",
+)
+
+
+class DeviceProblem(msgspec.Struct, frozen=True, kw_only=True):
+    """A new node lacks the expected devices. If that `is_fatal`, its scale-up has failed."""
+
+    node: Node
+    group: str
+    failure: ScaleUpFailure
+    is_fatal: bool
+
+
+class NodeTracker:
+    """After `update`, `statuses` has every node and `groups` every group with its template."""
+
+    def __init__(self, cache: ClusterCache, settings: AutoscalerSettings) -> None:
+        self.statuses: dict[str, NodeStatus] = {}
+        self.groups: dict[str, SizedGroup] = {}
+        self._cache = cache
+        self._settings = settings
+        self._inputs: object = None
+        self._verified: set[str] = set()
+        self._new: set[str] = set()
+        self._failed: set[str] = set()
+        self._learned: dict[str, tuple[object, NodeTemplate]] = {}
+
+    def update(self, groups: Sequence[ProviderGroup], now_s: float) -> list[DeviceProblem]:
+        """Classify the nodes in the cache, and return the problems that are new."""
+        cache = self._cache
+        if self._inputs == (cache.version, groups) and not self._new:
+            return []
+        self._inputs = cache.version, groups
+        uids = {node.uid for node in cache.nodes.values()}
+        self._verified &= uids
+        self._new &= uids
+        self._failed &= uids
+        ready = self._classify(groups)
+        self._build_templates(groups, ready)
+        slices = slices_by_node(cache.objects.device_objects.slices.values())
+        verified = len(self._verified)
+        problems = [
+            problem
+            for name in self.groups
+            for node in ready[name]
+            if node.uid not in self._verified
+            and (problem := self._verify(node, name, slices.get(node.name, ()), now_s))
+        ]
+        if len(self._verified) > verified:
+            self._build_templates(groups, ready)
+        return problems
+
+    def _classify(self, groups: Sequence[ProviderGroup]) -> dict[str, list[Node]]:
+        """Fill `statuses`, and return the initialized nodes of each group."""
+        owners = {
+            instance.id: "" if instance.state is InstanceState.DELETING else each.group.name
+            for each in groups
+            for instance in each.instances
+        }
+        ready = defaultdict(list)
+        self.statuses = {}
+        for name, node in self._cache.nodes.items():
+            group = owners.get(node.provider_id)
+            status = self.statuses[name] = NodeStatus(
+                name=name,
+                provider_id=node.provider_id,
+                group=group or "",
+                created_s=unix_s(node.created) or 0.0,
+                is_ready=is_initialized(node, self._settings.startup_taints),
+                is_deleted=_is_leaving(node) if group is None else not group,
+                is_suspended=node.conditions.get("Suspended") == "True",
+            )
+            if group and status.is_ready:
+                ready[group].append(node)
+        return ready
+
+    def _build_templates(
+        self, groups: Sequence[ProviderGroup], ready: Mapping[str, Sequence[Node]]
+    ) -> None:
+        """Prefer verified nodes, then the last such template, the description, and any node."""
+        objects = self._cache.objects
+        configured = {each.name: each for each in objects.groups}
+        described, samples, origins = [], [], {}
+        for each in groups:
+            group = self._configure(each.group, configured.get(each.name))
+            origin = group.template, group.profile, objects.profiles
+            if each.name in self._learned and self._learned[each.name][0] != origin:
+                del self._learned[each.name]
+            own = [
+                node
+                for node in ready[each.name]
+                if node.uid in self._verified
+                and not node.is_unschedulable
+                and not _is_leaving(node)
+            ]
+            if own:
+                origins[each.name] = origin
+            elif group.template is None:
+                own = sorted(ready[each.name], key=lambda node: node.created)
+            own = own[:SAMPLES_MAX]
+            samples += own
+            described.append(replace(group, node_names=frozenset(node.name for node in own)))
+        self.groups = {}
+        for sized in self._cache.sized_groups(described, samples):
+            name, template = sized.group.name, sized.template
+            if name in origins and isinstance(template, NodeTemplate):
+                self._learned[name] = origins[name], template
+            elif name in self._learned:
+                template = replace(self._learned[name][1], group=sized.group)
+            self.groups[name] = replace(sized, template=template)
+
+    def _configure(self, group: NodeGroup, entry: NodeGroup | None) -> NodeGroup:
+        """Apply the NodeGroups entry of the same name. The provider decides membership and sizes."""
+        overrides = {name: value for name in _CONFIGURABLE if (value := getattr(entry, name, None))}
+        group = replace(group, selector=None, provider_id_pattern="", **overrides)
+        ignored = (*self._settings.startup_taints, *self._settings.status_taints)
+        return replace(group, ignored_taints=(*group.ignored_taints, *ignored))
+
+    def _verify(
+        self, node: Node, group: str, slices: Sequence[ResourceSlice], now_s: float
+    ) -> DeviceProblem | None:
+        cache, sized, status = self._cache, self.groups[group], self.statuses[node.name]
+        registered = cache.registered[node.name]
+        deadline_s = status.created_s + self._settings.registry.startup_s
+        if now_s < deadline_s and node.uid not in self._failed:
+            self._new.add(node.uid)
+        is_new = node.uid in self._new
+        # A node that started before this process did is accepted with any devices.
+        is_accepted = not (is_new or node.uid in self._failed) and bool(
+            registered or slices or extended_resources(node)
+        )
+        check, profile = DeviceCheck(), None
+        if not is_accepted and isinstance(sized.template, NodeTemplate):
+            found = profile_of(node, cache.objects.profiles, named=sized.group.profile)
+            profile = found if isinstance(found, DeviceProfile) else None
+            check = check_devices(
+                node,
+                registered,
+                slices,
+                template=sized.template,
+                profile=profile,
+                families=cache.families,
+            )
+        if profile is not None and (ready_s := unix_s(node.ready_since)):
+            deadline_s = min(deadline_s, ready_s + profile.registration_timeout_s)
+        if check.missing and is_new and now_s < deadline_s:
+            self.statuses[node.name] = replace(status, is_ready=False, awaits=check.missing)
+            return None
+        self._new.discard(node.uid)
+        quarantines = profile is not None and profile.on_mismatch is OnMismatch.QUARANTINE
+        is_fatal = bool(check.missing or (check.mismatch and quarantines))
+        (self._failed if is_fatal else self._verified).add(node.uid)
+        if not is_new or check == DeviceCheck():
+            return None
+        failure = ScaleUpFailure(
+            code=DEVICE_TIMEOUT if check.missing else MISMATCH,
+            message=f"Node {node.name} of group {group}: {check.missing or check.mismatch}. "
+            "Check its driver and device plugin, and the group's device profile.",
+        )
+        return DeviceProblem(node=node, group=group, failure=failure, is_fatal=is_fatal)
+
+
+def _is_leaving(node: Node) -> bool:
+    return bool(node.taints) and any(each.key == DELETION_TAINT for each in node.taints)

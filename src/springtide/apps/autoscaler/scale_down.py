@@ -1,0 +1,156 @@
+"""Carries out scale-down: cooldowns, the drains in progress, and the taints of group nodes.
+
+Taints are reconciled in each loop, which also cleans up after a failed drain or a crash.
+"""
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from typing import Final
+
+from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
+from springtide.apps.autoscaler.drain import DrainError, NodeDrain
+from springtide.apps.autoscaler.nodes import DELETION_TAINT
+from springtide.base.taints import Taint
+from springtide.edge.cluster import ClusterError, ConflictError, NotFoundError, node_ref
+from springtide.edge.json_log import log_exception
+from springtide.engine.scaledown import NodeRemoval, ScaleDownPlanner
+from springtide.model.node_group import NodeGroup
+
+CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"
+DISABLED_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+
+
+class ScaleDownActuator:
+    """Runs each drain as a task, and calls `wake` when one ends. `drains` is keyed by node name."""
+
+    def __init__(
+        self, context: AutoscalerContext, events: AutoscalerEvents, wake: Callable[[], None]
+    ) -> None:
+        self.drains: dict[str, NodeDrain] = {}
+        self._tasks: dict[str, asyncio.Task[str]] = {}
+        self._context = context
+        self._events = events
+        self._wake = wake
+        self._cooldown_until_s = 0.0
+        self._logged: set[str] = set()
+
+    def delay(self, seconds: float) -> None:
+        """Start no drain for this long."""
+        until_s = self._context.calendar.unix_s() + seconds
+        self._cooldown_until_s = max(self._cooldown_until_s, until_s)
+
+    def start(self, planner: ScaleDownPlanner, now_s: float) -> None:
+        """Start to drain the nodes that have been unneeded for long enough."""
+        context = self._context
+        context.metrics.cooldown.set(now_s < self._cooldown_until_s)
+        if now_s < self._cooldown_until_s:
+            return
+        removals = planner.deletable(now_s, [each.removal for each in self.drains.values()])
+        for each in removals:
+            if context.may_remove:
+                self._start(each)
+            elif context.settings.is_dry_run and each.node not in self._logged:
+                context.log("would_remove", node=each.node, group=each.group, pods=len(each.pods))
+        self._logged = {each.node for each in removals}
+
+    def drained(self, group: NodeGroup, spare: int) -> list[NodeDrain]:
+        """Return at most `spare` finished drains of a group, and give up those that have failed."""
+        own = [name for name, each in self.drains.items() if each.removal.group == group.name]
+        done: list[NodeDrain] = []
+        for name in (name for name in own if self._tasks[name].done()):
+            error = self._tasks[name].result()
+            node = self._context.informers.cache.nodes[name]
+            if node.annotations.get(DISABLED_ANNOTATION) == "true":
+                error = "scale-down was disabled for it"
+            elif len(done) >= spare:
+                error = error or "its group has reached the minimum size"
+            if error and group.is_zero_or_max:
+                self.abort(own, f"{name}: {error}")
+                return []
+            if error:
+                self.abort([name], error)
+            else:
+                done.append(self.drains[name])
+        return [] if group.is_zero_or_max and len(done) < len(own) else done
+
+    def finish(self, drains: Iterable[NodeDrain]) -> None:
+        """Record that the instances of these nodes have been deleted."""
+        for drain in drains:
+            self._forget(drain.node.name)
+            reason = "underutilized" if drain.removal.pods else "empty"
+            self._context.metrics.scaled_down.labels(reason if drain.node.is_ready else "unready").inc()
+            self._events.record("ScaleDown", f"Scale-down: node {drain.node.name} removed", drain.node)
+            self.delay(self._context.settings.delay_after_delete_s)
+
+    def abort(self, names: Iterable[str], why: str) -> None:
+        """Stop to drain these nodes."""
+        for name in list(names):
+            message = f"Scale-down: failed to remove node {name}: {why}"
+            self._events.record("ScaleDownFailed", message, self.drains[name].node, is_warning=True)
+            self._forget(name)
+            self.delay(self._context.settings.delay_after_failure_s)
+
+    async def release_nodes(self, names: Iterable[str]) -> bool:
+        """Remove the deletion taint where no drain is running, and return whether any had it."""
+        nodes = self._context.informers.cache.nodes
+        leftover = [
+            (node_ref(name, uid=nodes[name].uid), taint)
+            for name in names
+            for taint in nodes[name].taints
+            if taint.key == DELETION_TAINT and name not in self.drains
+        ]
+        for target, taint in leftover:
+            with suppress(ConflictError, NotFoundError):
+                await self._context.cluster.untaint(target, taint)
+        return bool(leftover)
+
+    async def mark_candidates(self, names: Collection[str], unneeded: Mapping[str, float]) -> None:
+        """Keep a soft taint on exactly the unneeded nodes, so that the scheduler avoids them."""
+        cluster, nodes = self._context.cluster, self._context.informers.cache.nodes
+        marked = {
+            name: taint
+            for name in names
+            for taint in nodes[name].taints
+            if taint.key == CANDIDATE_TAINT
+        }
+        wrong = sorted((marked.keys() ^ unneeded.keys()) - self.drains.keys())
+        for name in wrong[: self._context.settings.soft_taints_max]:
+            target = node_ref(name, uid=nodes[name].uid)
+            with suppress(ConflictError, NotFoundError):
+                if name in marked:
+                    await cluster.untaint(target, marked[name])
+                else:
+                    since = str(int(unneeded[name]))
+                    taint = Taint(key=CANDIDATE_TAINT, value=since, effect="PreferNoSchedule")
+                    await cluster.taint(target, taint)
+
+    def _start(self, removal: NodeRemoval) -> None:
+        name, pods = removal.node, removal.pods
+        node = self._context.informers.cache.nodes[name]
+        self.drains[name] = NodeDrain(removal, node, self._context, self._events)
+        self._tasks[name] = asyncio.create_task(self._run(self.drains[name]))
+        self._context.metrics.deleting.set(len(self.drains))
+        if pods:
+            message = f"Scale-down: removing node {name}, pods to reschedule: {len(pods)}"
+            self._events.record("ScaleDown", message)
+        else:
+            self._events.record("ScaleDownEmpty", f'Scale-down: removing empty node "{name}"')
+
+    def _forget(self, name: str) -> None:
+        del self.drains[name]
+        self._tasks.pop(name).cancel()
+        self._context.metrics.deleting.set(len(self.drains))
+
+    async def _run(self, drain: NodeDrain) -> str:
+        """Return why the drain failed, or an empty string."""
+        try:
+            await drain.run()
+        except (DrainError, ClusterError) as error:
+            return str(error)
+        except Exception as error:  # noqa: BLE001 - the top of a task
+            log_exception(self._context.log, "drain", error)
+            return repr(error)
+        finally:
+            self._wake()
+        return ""

@@ -1,0 +1,47 @@
+"""The autoscaler's settings. Defaults are Cluster Autoscaler's."""
+
+import msgspec
+
+from springtide.engine.autoscaler.registry import RegistryOptions
+from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
+from springtide.state.extenders.call_budget import ExtenderCallOptions
+
+
+class DrainOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """How long each step of a node's removal may take."""
+
+    after_taint_s: float = 5.0
+    eviction_s: float = 120.0
+    termination_s: float = 600.0
+    delay_annotation_s: float = 120.0
+
+
+class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """Everything that the flags configure, apart from the provider and the process."""
+
+    namespace: str = "kube-system"
+    status_config_map: str = ""
+    """Empty selects the default, which depends on the provider."""
+    writes_status: bool = True
+    is_dry_run: bool = False
+    scan_s: float = 10.0
+    registry: RegistryOptions = RegistryOptions()
+    startup_taints: tuple[str, ...] = ()
+    status_taints: tuple[str, ...] = ()
+
+    expanders: tuple[str, ...] = ("least-waste",)
+    limits: ScaleUpLimits = ScaleUpLimits()
+    scale_up: ScaleUpOptions = ScaleUpOptions()
+    extender_calls: ExtenderCallOptions = ExtenderCallOptions(budget_s=20.0, calls_max=5000)
+    priority_cutoff: int = -10
+    new_pod_delay_s: float = 0.0
+    bypassed_schedulers: frozenset[str] = frozenset()
+
+    scales_down: bool = True
+    scale_down: ScaleDownOptions = ScaleDownOptions()
+    delay_after_add_s: float = 600.0
+    delay_after_delete_s: float = 0.0
+    delay_after_failure_s: float = 180.0
+    soft_taints_max: int = 10
+    drain: DrainOptions = DrainOptions()

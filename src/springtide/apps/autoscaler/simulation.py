@@ -1,0 +1,261 @@
+"""The CPU-bound part of a loop: the scale-up plan, then the search for unneeded nodes.
+
+Both run on the cache's ledger and leave it unchanged. The only I/O is calls of HTTP extenders.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from math import inf
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.settings import AutoscalerSettings
+from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.engine.profiles.node_status import unix_s
+from springtide.engine.scaledown import (
+    ScaleDownInput,
+    ScaleDownPlanner,
+    as_pending,
+    immovable_nodes,
+)
+from springtide.engine.scaleup.events import not_triggered_message
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
+from springtide.engine.scaleup.planner import plan
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+from springtide.model.provider import ProviderGroup
+from springtide.policies.expanders.price import PriceModel
+from springtide.policies.expanders.registry import build_expanders
+from springtide.state.cluster_state import ClusterState
+
+UNSCHEDULABLE: Final = "Unschedulable"
+DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
+REUSE_S_MAX: Final = 60.0
+"""A result is reused for at most this long while its input does not change."""
+
+_NO_PLAN: Final = ScaleUpPlan(fitting=(), steps=(), stuck=(), objections=(), sizes=())
+
+
+class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
+    """Everything that a result depends on. The sets hold node names."""
+
+    cache_version: int
+    groups: tuple[SizedGroup, ...]
+    provided: Mapping[str, ProviderGroup]
+    group_of: Mapping[str, str]
+    starting: frozenset[str]
+    deleted: frozenset[str]
+    draining: frozenset[str]
+
+
+class GroupIncrease(msgspec.Struct, frozen=True, kw_only=True):
+    """Nodes to request, and the pods that need them."""
+
+    group: str
+    count: int
+    pods: Sequence[Pod]
+
+
+class Simulation(msgspec.Struct, frozen=True, kw_only=True):
+    """`unneeded` maps nodes to their groups. `protected` is set in companion mode only."""
+
+    increases: Sequence[GroupIncrease] = ()
+    unhelped: Sequence[tuple[Sequence[Pod], str]] = ()
+    unneeded: Mapping[str, str] = {}
+    unremovable: Mapping[str, int] = {}
+    protected: Collection[str] = ()
+    expires_s: float = 0.0
+
+
+def needs_node(pod: Pod, settings: AutoscalerSettings) -> bool:
+    """Return whether an unbound pod may trigger a scale-up."""
+    reason = pod.scheduled_reason
+    is_bypassed = not reason and pod.spec.scheduler_name in settings.bypassed_schedulers
+    return (reason == UNSCHEDULABLE or is_bypassed) and pod.spec.priority >= settings.priority_cutoff
+
+
+class Simulator:
+    """Runs the planners. `scale_down` keeps the timers of unneeded nodes between loops."""
+
+    def __init__(self, context: AutoscalerContext, *, is_companion: bool) -> None:
+        self.scale_down = ScaleDownPlanner(context.settings.scale_down)
+        self._context = context
+        self._cache = context.informers.cache
+        self._is_companion = is_companion
+        self._warnings: set[str] = set()
+
+    def run(self, given: SimulationInput, now_s: float) -> Simulation:
+        """Plan on the cache, which must not change meanwhile."""
+        context = self._context
+        calls = context.settings.extender_calls if context.informers.keeps_raws else None
+        with self._cache.open(clock=context.clock, groups=given.groups, calls=calls) as state:
+            pending, due_s = self._pending(state, now_s)
+            context.metrics.pending.labels("unschedulable").set(len(pending))
+            overlay = Overlay(state.picture.ledger)
+            with overlay.trial():
+                pending += self._displace(given.draining, overlay)
+                with context.metrics.duration.labels("scaleUp").time():
+                    result = self._plan(state, given, pending, overlay)
+                simulation = Simulation(
+                    increases=_increases(result),
+                    unhelped=_unhelped(result),
+                    # An extender may change its mind although no object changes.
+                    expires_s=now_s if calls else min(due_s, now_s + REUSE_S_MAX),
+                )
+                with context.metrics.duration.labels("findUnneeded").time():
+                    inputs = self._reserve(state, given, result, overlay)
+                    simulation = self._find_unneeded(inputs, simulation, now_s)
+            self._report(state)
+        return simulation
+
+    def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
+        """Return the pods to plan for, and when the next delayed pod is due."""
+        settings, waiting = self._context.settings, state.picture.waiting
+        chosen, next_s = set(), inf
+        for pod in waiting:
+            if not needs_node(pod, settings):
+                continue
+            if (due_s := _due_s(pod, settings.new_pod_delay_s)) > now_s:
+                next_s = min(next_s, due_s)
+            else:
+                chosen.add(pod.uid)
+        for gang in state.picture.gangs:
+            # A gang scheduler may mark only the first member that does not fit.
+            if not chosen.isdisjoint(members := [pod.uid for pod in gang.pods]):
+                chosen.update(members)
+        return [pod for pod in waiting if pod.uid in chosen], next_s
+
+    def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
+        """Return the pods that will be recreated after their eviction, released from their nodes."""
+        cutoff = self._context.settings.priority_cutoff
+        pods = [
+            pod
+            for name in sorted(draining)
+            for pod in self._cache.pods_on(name)
+            if not (pod.is_daemon or pod.is_mirror or pod.is_terminating)
+            and pod.spec.priority >= cutoff
+        ]
+        overlay.release_all([pod.uid for pod in pods])
+        return list(map(as_pending, pods))
+
+    def _plan(
+        self, state: ClusterState, given: SimulationInput, pending: Sequence[Pod], overlay: Overlay
+    ) -> ScaleUpPlan:
+        settings, ledger = self._context.settings, overlay.ledger
+        if not pending and not settings.scale_up.raises_to_minimum:
+            return _NO_PLAN
+        uids = {pod.uid for pod in pending} if state.picture.gangs else set()
+        inputs = PlanInput(
+            tables=state.tables,
+            classifier=state.classifier,
+            pending=pending,
+            gangs=[each for each in state.picture.gangs if each.waiting[0].pod.uid in uids],
+            groups=given.groups,
+            clock=self._context.clock,
+            bounds=settings.limits,
+            manner=settings.scale_up,
+        )
+        prices = PriceModel(cluster_size=ledger.count)
+        with overlay.trial():
+            # Upcoming copies of the template stand in for the nodes that are still starting.
+            for name in given.starting | given.deleted:
+                overlay.release_all([pod.uid for pod in self._cache.pods_on(name)])
+                overlay.vacate(ledger.rows[name])
+            rng = self._context.rng
+            return plan(inputs, build_expanders(settings.expanders, prices=prices, rng=rng))
+
+    def _reserve(
+        self, state: ClusterState, given: SimulationInput, result: ScaleUpPlan, overlay: Overlay
+    ) -> ScaleDownInput:
+        """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
+        arriving = {pod.uid: pod for pod, _ in result.fitting}
+        arriving |= {pod.uid: pod for pod in state.picture.waiting if not pod.scheduled_reason}
+        filled = fill_nodes(list(arriving.values()), state.tables, overlay, state.classifier)
+        nominated = (pod.nominated_node for pod, _ in state.picture.apart if pod.nominated_node)
+        return ScaleDownInput(
+            tables=state.tables,
+            classifier=state.classifier,
+            evictable=state.picture.evictable,
+            pod_groups=self._cache.objects.pod_groups,
+            groups={
+                each.group.name: replace(given.provided[each.group.name], group=each.group)
+                for each in given.groups
+            },
+            group_of=given.group_of,
+            deleting=given.draining | given.deleted,
+            excluded=given.starting,
+            kept=frozenset(name for _, name in (*result.fitting, *filled.placed)).union(nominated),
+        )
+
+    def _find_unneeded(self, inputs: ScaleDownInput, found: Simulation, now_s: float) -> Simulation:
+        settings, planner = self._context.settings, self.scale_down
+        if self._is_companion:
+            needed = {*immovable_nodes(inputs, settings.scale_down, now_s), *inputs.kept}
+            return replace(found, protected=needed.union(inputs.excluded) & inputs.group_of.keys())
+        if not settings.scales_down:
+            return found
+        known = len(planner.unneeded)
+        planner.update(inputs, now_s)
+        return replace(
+            found,
+            unneeded={name: inputs.group_of[name] for name in planner.unneeded},
+            unremovable=Counter(str(each.reason) for each in planner.unremovable.values()),
+            # One update finds a limited number of new candidates.
+            expires_s=now_s if len(planner.unneeded) > known else found.expires_s,
+        )
+
+    def _report(self, state: ClusterState) -> None:
+        """Count extender calls, and log each problem once while it lasts."""
+        metrics = self._context.metrics
+        warnings = {f"{each.object}: {each.message}" for each in state.problems}
+        for each in state.heard.account().reports if self._cache.objects.scheduler else ():
+            if each.treatment == "Called":
+                metrics.extender_calls.labels(each.extender).inc(each.calls)
+                metrics.extender_failures.labels(each.extender).inc(each.failures)
+            if each.error:
+                warnings.add(f"The extender {each.extender} failed: {each.error}")
+            if each.treatment == "Assumed":
+                warnings.add(f"The extender {each.extender} is new. Restart to have it called.")
+        for message in sorted(warnings - self._warnings):
+            self._context.log("configuration", level="warning", message=message)
+        self._warnings = warnings
+
+
+def _due_s(pod: Pod, delay_s: float) -> float:
+    if text := pod.annotations.get(DELAY_ANNOTATION):
+        with suppress(MalformedDurationError):  # Cluster Autoscaler ignores it too.
+            delay_s = max(delay_s, parse_duration_ns(text) / SECOND_NS)
+    return (unix_s(pod.created) or 0.0) + delay_s if delay_s else 0.0
+
+
+def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
+    sizes = {name: (before, after) for name, before, after in result.sizes}
+    pods: dict[str, list[Pod]] = defaultdict(list)
+    for step in result.steps:
+        if step.size_after > sizes[step.group.name][0]:
+            pods[step.group.name] += [pod for node in step.nodes for pod in node.pods]
+    return [
+        GroupIncrease(group=name, count=sizes[name][1] - sizes[name][0], pods=served)
+        for name, served in pods.items()
+    ]
+
+
+def _unhelped(result: ScaleUpPlan) -> list[tuple[Sequence[Pod], str]]:
+    found: list[tuple[Sequence[Pod], str]] = [
+        (each.pods, not_triggered_message(why for _, why in each.on_groups))
+        for each in result.stuck
+    ]
+    for each in result.gangs:
+        if each.is_met:
+            continue
+        message = "pod didn't trigger scale-up: too few pods exist"
+        if each.obstacle is not None:
+            message = not_triggered_message(why for _, why in each.obstacle.on_groups)
+        gang = each.gang
+        found.append((gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)"))
+    return found

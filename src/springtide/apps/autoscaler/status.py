@@ -1,0 +1,203 @@
+"""Publishes the controller's state in the status ConfigMap and as gauges, and restores backoffs."""
+
+from collections import Counter
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.metrics import set_all
+from springtide.apps.autoscaler.simulation import Simulation
+from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, ObjectRef
+from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
+from springtide.model.config_map import ConfigMap
+from springtide.model.provider import ScaleUpFailure
+from springtide.wire.autoscaler_status import (
+    KEY,
+    AutoscalerStatus,
+    PendingPods,
+    ScopeStatus,
+    StatusCondition,
+    StoredBackoff,
+    decode_status,
+    encode_status,
+)
+from springtide.wire.errors import DocumentError
+
+HEARTBEAT_S: Final = 60.0
+"""An unchanged status is written this often."""
+_MESSAGE_CHARS_MAX: Final = 500
+_PENDING_MAX: Final = 20
+_TRUNCATED: Final = "<truncated>"
+
+
+class StatusPublisher:
+    """Owns the status ConfigMap `name`."""
+
+    def __init__(self, context: AutoscalerContext, registry: ClusterRegistry, name: str) -> None:
+        self._context = context
+        self._registry = registry
+        self._name = name
+        self._written, self._written_s = AutoscalerStatus(), 0.0
+        self._transitions: dict[tuple[str, str], tuple[str, str]] = {}
+        self._is_restored = not context.settings.writes_status
+
+    async def restore(self) -> None:
+        """Resume the backoffs of the previous leader, once. Raises `ClusterError`."""
+        if self._is_restored:
+            return
+        namespace = self._context.settings.namespace
+        try:
+            stored = await self._context.cluster.read(CONFIG_MAP, self._name, namespace=namespace)
+            for name, each in decode_status(stored.data.get(KEY, ""), self._name).backoffs.items():
+                self._registry.backoffs[name] = GroupBackoff(
+                    failure=ScaleUpFailure(code=each.error_code, message=each.error_message),
+                    duration_s=each.seconds,
+                    until_s=each.until,
+                )
+        except NotFoundError:
+            pass
+        except DocumentError as error:
+            self._context.log("status_replaced", level="warning", message=str(error))
+        self._is_restored = True
+
+    async def publish(self, simulation: Simulation, paused: str, now_s: float) -> None:
+        """Update the gauges and the ConfigMap. Raises `ClusterError`."""
+        context = self._context
+        status = self._build(simulation, paused, now_s)
+        if status == self._written and now_s < self._written_s + HEARTBEAT_S:
+            return
+        self._set_gauges(status)
+        if self._is_restored and context.settings.writes_status and context.may_write:
+            data = {KEY: encode_status(self._with_times(status, now_s))}
+            namespace = context.settings.namespace
+            target = ObjectRef(resource=CONFIG_MAPS, name=self._name, namespace=namespace)
+            try:
+                await context.cluster.patch_data(target, data)
+            except NotFoundError:
+                created = ConfigMap(namespace=namespace, name=self._name, data=data)
+                await context.cluster.create_config_map(created)
+        self._written, self._written_s = status, now_s
+
+    def _build(self, simulation: Simulation, paused: str, now_s: float) -> AutoscalerStatus:
+        registry = self._registry
+        unneeded = Counter(simulation.unneeded.values())
+        is_scaling = any(map(registry.is_scaling_up, registry.groups))
+        return AutoscalerStatus(
+            autoscaler_status="Running",
+            message=_truncate(paused),
+            cluster_wide=ScopeStatus(
+                health=_health(registry.counts, is_healthy=registry.is_cluster_healthy),
+                scale_up=StatusCondition(status="InProgress" if is_scaling else "NoActivity"),
+                scale_down=replace(
+                    _scale_down(unneeded.total()), unremovable=dict(simulation.unremovable)
+                ),
+            ),
+            node_groups=tuple(self._group(name, unneeded[name], now_s) for name in registry.groups),
+            backoffs={
+                name: StoredBackoff(
+                    until=each.until_s,
+                    seconds=each.duration_s,
+                    error_code=each.failure.code,
+                    error_message=_truncate(each.failure.message),
+                )
+                for name, each in registry.backoffs.items()
+            },
+            pending_pods=tuple(
+                PendingPods(count=len(pods), example=pods[0].key, message=_truncate(message))
+                for pods, message in simulation.unhelped[:_PENDING_MAX]
+            ),
+        )
+
+    def _group(self, name: str, unneeded: int, now_s: float) -> ScopeStatus:
+        registry = self._registry
+        group, is_healthy = registry.groups[name], registry.is_healthy(name)
+        activity, info = "NoActivity", {}
+        if backoff := registry.backoff(name, now_s):
+            activity, failure = "Backoff", backoff.failure
+            info = {"errorCode": failure.code, "errorMessage": _truncate(failure.message)}
+        if registry.is_scaling_up(name):
+            activity = "InProgress"
+        elif not is_healthy:
+            activity = "Unhealthy"
+        waiting = [f"{node.name}: {node.awaits}" for node in group.starting if node.awaits]
+        if size := group.incorrect_size:
+            waiting.append(f"{size.current} of {size.expected} nodes are registered")
+        return ScopeStatus(
+            name=name,
+            health=replace(
+                _health(group.counts, is_healthy=is_healthy),
+                cloud_provider_target=group.target,
+                min_size=group.provided.group.min_size,
+                max_size=group.provided.group.max_size,
+            ),
+            scale_up=StatusCondition(
+                status=activity,
+                backoff_info=info,
+                upcoming=registry.arriving(name, now_s),
+                waiting_for=waiting[0] if waiting else "",
+            ),
+            scale_down=_scale_down(unneeded),
+        )
+
+    def _with_times(self, status: AutoscalerStatus, now_s: float) -> AutoscalerStatus:
+        now = datetime.fromtimestamp(now_s, UTC)
+        stamp = f"{now:%Y-%m-%dT%H:%M:%SZ}"
+        known, self._transitions = self._transitions, {}
+        scopes = []
+        for scope in (status.cluster_wide, *status.node_groups):
+            conditions = {}
+            for field in ("health", "scale_up", "scale_down"):
+                condition = getattr(scope, field)
+                last, since = known.get((scope.name, field), ("", ""))
+                since = since if last == condition.status else stamp
+                self._transitions[scope.name, field] = condition.status, since
+                conditions[field] = replace(
+                    condition, last_probe_time=stamp, last_transition_time=since
+                )
+            scopes.append(replace(scope, **conditions))
+        time = f"{now:%Y-%m-%d %H:%M:%S} +0000 UTC"
+        return replace(status, time=time, cluster_wide=scopes[0], node_groups=tuple(scopes[1:]))
+
+    def _set_gauges(self, status: AutoscalerStatus) -> None:
+        metrics, registry = self._context.metrics, self._registry
+        groups = registry.groups.items()
+        metrics.is_safe.set(not status.message)
+        metrics.unneeded.set(status.cluster_wide.scale_down.candidates)
+        set_all(metrics.unremovable, status.cluster_wide.scale_down.unremovable)
+        set_all(metrics.nodes, {state: registry.counts[state] for state in NodeState})
+        set_all(metrics.groups, {"autoscaled": len(groups)})
+        set_all(metrics.target, {name: each.target for name, each in groups})
+        set_all(metrics.min_size, {name: each.provided.group.min_size for name, each in groups})
+        set_all(metrics.max_size, {name: each.provided.group.max_size for name, each in groups})
+        set_all(metrics.healthy, {name: registry.is_healthy(name) for name, _ in groups})
+        set_all(
+            metrics.awaiting_devices,
+            {name: sum(bool(node.awaits) for node in each.starting) for name, each in groups},
+        )
+        metrics.backoff.clear()
+        for group in status.node_groups:
+            if info := group.scale_up.backoff_info:
+                metrics.backoff.labels(group.name, info["errorCode"]).set(1)
+
+
+def _health(counts: Mapping[NodeState, int], *, is_healthy: bool) -> StatusCondition:
+    registered = {state.value: counts[state] for state in NodeState}
+    instances = {name: registered.pop(name) for name in ("unregistered", "longUnregistered")}
+    totals = {"total": sum(registered.values()), "unready": {"total": registered["unready"]}}
+    return StatusCondition(
+        status="Healthy" if is_healthy else "Unhealthy",
+        node_counts={"registered": {**registered, **totals}, **instances},
+    )
+
+
+def _scale_down(candidates: int) -> StatusCondition:
+    status = "CandidatesPresent" if candidates else "NoCandidates"
+    return StatusCondition(status=status, candidates=candidates)
+
+
+def _truncate(text: str) -> str:
+    is_long = len(text) > _MESSAGE_CHARS_MAX
+    return text[: _MESSAGE_CHARS_MAX - len(_TRUNCATED)] + _TRUNCATED if is_long else text
