@@ -14,6 +14,8 @@ from springtide.model.provider import Instance, InstanceState, ProviderGroup, Sc
 
 Case = Mapping[str, Any]
 
+_RECORDED_STATES = set(NodeState) - {NodeState.DELETED, NodeState.SUSPENDED}
+
 
 def replay_cluster_state(case: Case) -> list[str]:
     """Return the differences from the closest of the recorded outcomes."""
@@ -59,7 +61,9 @@ def _steps(given: Case) -> Iterator[Case]:
             registry.back_off(each["group"], ScaleUpFailure(code="registered"), now_s)
         groups = [
             ProviderGroup(
-                group=NodeGroup(name=each["id"], min_size=each["minSize"], max_size=each["maxSize"]),
+                group=NodeGroup(
+                    name=each["id"], min_size=each["minSize"], max_size=each["maxSize"]
+                ),
                 target=targets[each["id"]],
                 instances=tuple(map(_instance, step["instances"][each["id"]])),
             )
@@ -118,10 +122,11 @@ def _group(registry: ClusterRegistry, name: str, target: int, now_s: float) -> C
         "backoffErrorClass": backoff
         and ("OutOfResource" if backoff.failure.is_out_of_resources else "Other"),
         "scalingUp": registry.is_scaling_up(name),
-        "atTargetSize": group.target == group.provisioned,
+        "atTargetSize": group.target == group.provisioned + len(group.overdue),
         "targetSizeAfter": target,
         "incorrectExpectedSize": size and size.expected,
         "incorrectCurrentSize": size and size.current,
         "incorrectSinceSeconds": size and size.since_s,
-        "nodeCounts": {"total": group.registered} | {each: group.counts[each] for each in NodeState},
+        "nodeCounts": {"total": group.registered}
+        | {each: group.counts[each] for each in _RECORDED_STATES},
     }

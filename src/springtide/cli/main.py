@@ -14,6 +14,7 @@ import click
 
 from springtide import __version__
 from springtide.base.errors import SpringtideError
+from springtide.cli.autoscaler.command import autoscaler
 from springtide.cli.bench.command import bench
 from springtide.cli.completion.command import completion
 from springtide.cli.demo import demo
@@ -33,7 +34,7 @@ from springtide.cli.why.command import why
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
-_SERVERS: Final = frozenset({"extender", "replicas"})
+_SERVERS: Final = frozenset({"autoscaler", "extender", "replicas"})
 """A crash of these may not be reproducible, so its traceback is always printed."""
 _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 
@@ -63,6 +64,7 @@ springtide.add_command(replay)
 springtide.add_command(profile)
 springtide.add_command(snapshot)
 springtide.add_command(extender)
+springtide.add_command(autoscaler)
 springtide.add_command(replicas)
 springtide.add_command(bench)
 springtide.add_command(demo)

@@ -40,7 +40,7 @@ from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, pla
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_node, decode_pod
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
-from springtide.wire.pools import POOL_KINDS
+from springtide.wire.k8s.pool_kinds import POOL_KINDS
 from springtide.wire.source import InputSource
 
 _SELECTOR_KINDS: Final = frozenset(
@@ -71,7 +71,7 @@ class ClusterInformers:
 
     `synced` is set once every kind has been listed, and `changed` by each event until `flush`.
     `on_pod` is called at once for each added or updated pod. `keeps_raws` is set if
-    `calls_extenders` is and the scheduler configuration has an HTTP extender at start-up.
+    the scheduler configuration in `files` has an HTTP extender.
     """
 
     def __init__(
@@ -82,17 +82,15 @@ class ClusterInformers:
         log: Log,
         policies: PlacementPolicies = _DEFAULT_POLICIES,
         resources: Iterable[ApiResource] | None = None,
-        calls_extenders: bool = False,
     ) -> None:
         self.cache = ClusterCache(_merge([files]), policies)
         self.synced = asyncio.Event()
         self.changed = asyncio.Event()
         self.on_pod: Callable[[Pod], None] = lambda _: None
-        self.keeps_raws = False
+        self.keeps_raws = bool(classify_extenders(files.scheduler, self.cache.families).others)
         self._cluster = cluster
         self._files = files
         self._log = log
-        self._calls_extenders = calls_extenders
         self._resources = tuple(watched_resources() if resources is None else resources)
         self._stale = dict.fromkeys(self._resources, "not listed yet")
         self._listing = set(self._resources)
@@ -120,18 +118,8 @@ class ClusterInformers:
     async def run(self) -> Never:
         """Watch until cancelled."""
         async with asyncio.TaskGroup() as group:
-            early = [each for each in self._resources if each.kind == "ConfigMap"]
-            for resource in early:
-                group.create_task(self._watch(resource))
-            # The scheduler configuration decides whether the JSON of nodes and pods is needed.
-            while self._calls_extenders and not self._listing.isdisjoint(early):
-                await self.changed.wait()
-                self.flush()
-            extenders = classify_extenders(self.cache.objects.scheduler, self.cache.families)
-            self.keeps_raws = self._calls_extenders and bool(extenders.others)
             for resource in self._resources:
-                if resource not in early:
-                    group.create_task(self._watch(resource))
+                group.create_task(self._watch(resource))
         raise AssertionError("watches never end")
 
     def flush(self) -> ClusterCache:

@@ -4,6 +4,8 @@ It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `upcom
 `unremovable` are additions.
 """
 
+from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Annotated, Final
 
 import msgspec
@@ -89,3 +91,23 @@ def decode_status(text: str, source: str) -> AutoscalerStatus:
     except msgspec.ValidationError as error:
         reason = f"this is not an autoscaler status ({error}); check the name of the ConfigMap."
         raise InvalidDocumentError(source, line=0, field=f"data.{KEY}", reason=reason) from error
+
+
+def describe_activity(status: AutoscalerStatus) -> Iterator[str]:
+    """Yield a sentence for each thing that delays or blocks a scale-up."""
+    if status.message:
+        yield status.message
+    for group in status.node_groups:
+        activity = group.scale_up
+        if info := activity.backoff_info:
+            stored = status.backoffs.get(group.name)
+            until = (
+                f" until {datetime.fromtimestamp(stored.until, UTC):%H:%M} UTC" if stored else ""
+            )
+            why = info.get("errorMessage") or info.get("errorCode", "")
+            yield f"{group.name} is in backoff{until}: {why.removesuffix('.')}."
+        if activity.status == "InProgress":
+            detail = f" ({activity.waiting_for})" if activity.waiting_for else ""
+            yield f"{group.name} is scaling up to size {group.health.cloud_provider_target}{detail}."
+        elif activity.status == "Unhealthy":
+            yield f"{group.name} is not scaled up, because too many of its nodes are unready."

@@ -1,9 +1,9 @@
 """The dependencies that the parts of the autoscaler share, and how they report what they do."""
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from itertools import islice
-from typing import Final, Never
+from typing import Any, Final, Never
 
 import msgspec
 
@@ -35,6 +35,8 @@ class AutoscalerContext(msgspec.Struct, frozen=True, kw_only=True):
     log: Log
     metrics: AutoscalerMetrics = msgspec.field(default_factory=AutoscalerMetrics)
     is_leader: Callable[[], bool] = lambda: True
+    offload: Callable[[Callable[[], Any]], Awaitable[Any]] = asyncio.to_thread
+    """Runs the simulation. A thread keeps the lease and the watches alive meanwhile."""
 
     @property
     def may_write(self) -> bool:

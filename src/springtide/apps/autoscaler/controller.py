@@ -5,7 +5,7 @@ ConfigMap are enough to continue.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -27,15 +27,15 @@ from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import ClusterError
 from springtide.edge.json_log import log_exception
 from springtide.edge.providers.port import CompanionProvider, NodeGroupProvider, ProviderError
-from springtide.engine.autoscaler.registry import ClusterRegistry, GroupState
+from springtide.engine.autoscaler.registry import TIMEOUT, ClusterRegistry, GroupState
 from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED, triggered_message
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.pod import Pod
-from springtide.model.provider import InstanceState, ProviderGroup
+from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.model.rejection import Rejection
-from springtide.wire.pools import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
+from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
 
 T = TypeVar("T")
 
@@ -50,23 +50,14 @@ _UNHEALTHY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
 
 
 class AutoscalerController:
-    """The autoscaler during one term of leadership.
+    """The autoscaler during one term of leadership."""
 
-    `offload` runs the simulation. A thread keeps the lease and the watches alive meanwhile.
-    """
-
-    def __init__(
-        self,
-        context: AutoscalerContext,
-        provider: NodeGroupProvider,
-        offload: Callable[[Callable[[], Simulation]], Awaitable[Simulation]] = asyncio.to_thread,
-    ) -> None:
+    def __init__(self, context: AutoscalerContext, provider: NodeGroupProvider) -> None:
         self._context = context
         self._settings = settings = context.settings
         self._cache = context.informers.cache
         self._provider = provider
         self._companion = provider if isinstance(provider, CompanionProvider) else None
-        self._offload = offload
         status_name = settings.status_config_map or (
             COMPANION_STATUS_CONFIG_MAP if self._companion else STATUS_CONFIG_MAP
         )
@@ -229,6 +220,9 @@ class AutoscalerController:
         self._context.log("target_lowered", group=name, count=len(ids) or unfulfilled)
         self._deleted_s |= dict.fromkeys(ids, self._now_s())
         self._actuator.finish(drained)
+        if broken and not self._registry.backoff(name, self._now_s()):
+            late = ScaleUpFailure(code=TIMEOUT, message=f"{broken[0]} did not register in time")
+            self._registry.back_off(name, state.failed.get(broken[0], late), self._now_s())
         for key in broken:
             self._events.record("DeleteUnregistered", f"Removed unregistered node {key}")
         self._context.metrics.unregistered_removed.inc(len(broken))
@@ -261,7 +255,9 @@ class AutoscalerController:
     async def _simulate(self, given: SimulationInput) -> None:
         now_s = self._now_s()
         if given != self._input or now_s >= self._simulation.expires_s:
-            self._simulation = await self._offload(partial(self._simulator.run, given, now_s))
+            self._simulation = await self._context.offload(
+                partial(self._simulator.run, given, now_s)
+            )
             self._input = given
             for pods, message in self._simulation.unhelped:
                 self._events.record_pods(NOT_TRIGGERED, message, pods)

@@ -79,8 +79,12 @@ class ScaleDownActuator:
         for drain in drains:
             self._forget(drain.node.name)
             reason = "underutilized" if drain.removal.pods else "empty"
-            self._context.metrics.scaled_down.labels(reason if drain.node.is_ready else "unready").inc()
-            self._events.record("ScaleDown", f"Scale-down: node {drain.node.name} removed", drain.node)
+            self._context.metrics.scaled_down.labels(
+                reason if drain.node.is_ready else "unready"
+            ).inc()
+            self._events.record(
+                "ScaleDown", f"Scale-down: node {drain.node.name} removed", drain.node
+            )
             self.delay(self._context.settings.delay_after_delete_s)
 
     def abort(self, names: Iterable[str], why: str) -> None:

@@ -76,7 +76,9 @@ def needs_node(pod: Pod, settings: AutoscalerSettings) -> bool:
     """Return whether an unbound pod may trigger a scale-up."""
     reason = pod.scheduled_reason
     is_bypassed = not reason and pod.spec.scheduler_name in settings.bypassed_schedulers
-    return (reason == UNSCHEDULABLE or is_bypassed) and pod.spec.priority >= settings.priority_cutoff
+    return (
+        reason == UNSCHEDULABLE or is_bypassed
+    ) and pod.spec.priority >= settings.priority_cutoff
 
 
 class Simulator:
@@ -220,7 +222,10 @@ class Simulator:
             if each.error:
                 warnings.add(f"The extender {each.extender} failed: {each.error}")
             if each.treatment == "Assumed":
-                warnings.add(f"The extender {each.extender} is new. Restart to have it called.")
+                warnings.add(
+                    f"The extender {each.extender} is assumed to accept every node. "
+                    "To have it called, pass --scheduler-config-file."
+                )
         for message in sorted(warnings - self._warnings):
             self._context.log("configuration", level="warning", message=message)
         self._warnings = warnings

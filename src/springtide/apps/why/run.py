@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.why.autoscaler import autoscaler_notes
 from springtide.apps.why.compose import ClassExplanation, compose_explanation, describe_inactive
 from springtide.apps.why.pod_selection import PodSelection, SelectedPod, select_pods
 from springtide.apps.why.report import PodWhy, State, WhyReport
@@ -62,6 +63,7 @@ def run(
     notes = (
         *stage.picture.device_notes,
         *scheduler_notes(stage.judges, evaluated, found.selecting),
+        *(autoscaler_notes(found) if evaluated else ()),
         *_contention_notes(entries, others=len(stage.picture.waiting) - 1),
     )
     problems = (

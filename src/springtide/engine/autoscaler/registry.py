@@ -100,14 +100,13 @@ class GroupState:
 
     @property
     def provisioned(self) -> int:
-        """Return the number of registered nodes that are past their start-up."""
-        return self.registered - len(self.starting)
+        """Return the number of nodes that are past their start-up and not being deleted."""
+        return self.registered - len(self.starting) - self.counts[NodeState.DELETED]
 
     @property
     def missing(self) -> int:
         """Return how many nodes of the target may still arrive."""
-        present = self.provisioned - self.counts[NodeState.DELETED]
-        return max(0, self.target - present - len(self.overdue))
+        return max(0, self.target - self.provisioned - len(self.overdue))
 
 
 class _Request(msgspec.Struct):
@@ -196,7 +195,7 @@ class ClusterRegistry:
     def is_scaling_up(self, name: str) -> bool:
         """Return whether a group has an open request."""
         group = self.groups.get(name)
-        return name in self._requests and group is not None and group.target > group.provisioned
+        return name in self._requests and group is not None and group.missing > 0
 
     def backoff(self, name: str, now_s: float) -> GroupBackoff | None:
         """Return the active backoff of a group."""
@@ -295,9 +294,9 @@ class ClusterRegistry:
             for key, each in failed.items()
             if key not in before or _kind(before[key]) != _kind(each)
         )
-        for kind, count in new.items():
-            if not self.is_scaling_up(name):
-                return
+        for kind in dict.fromkeys(map(_kind, failed.values())):
+            if not (count := new[kind]) or not self.is_scaling_up(name):
+                continue
             alike = list(dict.fromkeys(each for each in failed.values() if _kind(each) == kind))
             messages = ", ".join(each.message for each in alike[:_MESSAGES_MAX])
             messages += ", ..." if len(alike) > _MESSAGES_MAX else ""

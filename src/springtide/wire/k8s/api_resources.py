@@ -10,7 +10,7 @@ import msgspec
 
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import is_supported_kind
-from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, is_pool_kind
+from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS, is_pool_kind
 
 
 class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
@@ -133,8 +133,9 @@ RESOURCES: Final = (
         is_optional=True,
     ),
     ApiResource(kind="ConfigMap", plural="configmaps", selector=HAMI_SELECTOR),
-    ApiResource(
-        kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={STATUS_CONFIG_MAP}"
+    *(
+        ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={name}")
+        for name in STATUS_CONFIG_MAPS
     ),
     _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
     _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),

@@ -9,6 +9,8 @@ from typing import Any, Final
 from springtide.wire.origin import Origin
 
 STATUS_CONFIG_MAP: Final = "cluster-autoscaler-status"
+COMPANION_STATUS_CONFIG_MAP: Final = "springtide-autoscaler-status"
+STATUS_CONFIG_MAPS: Final = (COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP)
 POOL_KINDS: Final = {
     ("eksctl.io", "ClusterConfig"),
     ("karpenter.sh", "NodePool"),
@@ -29,4 +31,4 @@ def is_pool_kind(group: str, kind: str) -> bool:
 def is_autoscaler_status(config_map: Mapping[str, object]) -> bool:
     """Return whether this is Cluster Autoscaler's status ConfigMap."""
     metadata = config_map.get("metadata")
-    return isinstance(metadata, dict) and metadata.get("name") == STATUS_CONFIG_MAP
+    return isinstance(metadata, dict) and metadata.get("name") in STATUS_CONFIG_MAPS

@@ -6,7 +6,7 @@ from springtide.model.problem import InputProblem
 from springtide.wire import strict
 from springtide.wire.config.nodegroups import to_resources
 from springtide.wire.errors import InvalidDocumentError
-from springtide.wire.k8s.pool_kinds import PoolObject
+from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, PoolObject
 from springtide.wire.origin import Origin
 from springtide.wire.pools.autoscaler_status import GroupStatus, read_status
 from springtide.wire.pools.cluster_api import MachineObject, read_machine_group
@@ -27,6 +27,8 @@ class PoolDefinitions:
         self._templates: dict[str, MachineObject] = {}
         templates_first = sorted(objects, key=lambda each: not each[0].endswith("Template"))
         for kind, value, origin in templates_first:
+            if kind == "ConfigMap" and value["metadata"]["name"] == COMPANION_STATUS_CONFIG_MAP:
+                continue  # The pools belong to the other autoscaler.
             try:
                 self._read(kind, without_nulls(value), origin)
             except InvalidDocumentError as error:

@@ -1,0 +1,236 @@
+"""Options of `springtide autoscaler`. They have Cluster Autoscaler's names and defaults."""
+
+import os
+from collections.abc import Callable
+from typing import Any, Final
+
+import click
+from click.core import ParameterSource
+
+from springtide.cli.options import (
+    ChoiceListParam,
+    DurationParam,
+    SuggestingChoice,
+    SuggestingGroup,
+    did_you_mean,
+    policy_options,
+)
+from springtide.cli.plan.command import EXPANDERS
+
+HELP: Final = """Add nodes for pending pods and remove unneeded ones, counting shared devices exactly.
+
+Runs until SIGTERM or SIGINT. The flags have Cluster Autoscaler's names; one that is not listed here
+is rejected. Boolean flags take a value, as in --leader-elect=false.
+
+\b
+  springtide autoscaler --cloud-provider kwok -f groups.yaml --dry-run
+  springtide autoscaler status
+"""
+
+_Decorator = Callable[[Callable[..., Any]], Callable[..., Any]]
+
+
+def _option(name: str, default: object, text: str, kind: Any = str, **more: Any) -> _Decorator:
+    return click.option(
+        name, type=kind, default=default, show_default=default != "", help=text, **more
+    )
+
+
+def _duration(name: str, default: str, text: str) -> _Decorator:
+    return _option(name, default, text, DurationParam())
+
+
+def _count(name: str, default: int, text: str, least: int = 0) -> _Decorator:
+    return _option(name, default, text, click.IntRange(min=least), metavar="N")
+
+
+def _ratio(name: str, text: str) -> _Decorator:
+    return _option(name, 0.5, text, click.FloatRange(0, 1), metavar="RATIO")
+
+
+def _boolean(name: str, default: str, text: str) -> _Decorator:
+    return _option(
+        name, default, text, click.BOOL, is_flag=False, flag_value="true", metavar="[BOOL]"
+    )
+
+
+def _repeated(name: str, metavar: str, text: str) -> _Decorator:
+    return click.option(name, multiple=True, metavar=metavar, help=f"{text} May be repeated.")
+
+
+def _connection(command: Callable[..., Any]) -> Callable[..., Any]:
+    for option in (
+        _option(
+            "--status-config-map-name",
+            "",
+            "Name of the status ConfigMap.  [default: cluster-autoscaler-status, or springtide-autoscaler-status in companion mode]",
+        ),
+        click.option(
+            "-n",
+            "--namespace",
+            default="kube-system",
+            show_default=True,
+            help="Namespace of the status ConfigMap and the Lease.",
+        ),
+        _option("--context", "", "The kubeconfig context to use."),
+        _option("--kubeconfig", "", "Path of the kubeconfig file.", metavar="FILE"),
+    ):
+        command = option(command)
+    return command
+
+
+class _AutoscalerGroup(SuggestingGroup):
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Name all unsupported flags at once, since they often come from a copied Deployment."""
+        given = [each.partition("=")[0] for each in args if each.startswith("--")]
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as error:
+            known = [name for each in self.get_params(ctx) for name in each.opts]
+            unknown = [each for each in given if each not in known] or [error.option_name]
+            hint = did_you_mean(unknown[0], known) if len(unknown) == 1 else ""
+            ctx.fail(f"Remove the flags that are not implemented: {', '.join(unknown)}.{hint}")
+
+
+@click.group(
+    "autoscaler",
+    cls=_AutoscalerGroup,
+    invoke_without_command=True,
+    help=HELP,
+    short_help="Add and remove nodes for pods that share devices.",
+)
+@_option(
+    "--cloud-provider", "", "The provider that creates and deletes nodes. Required.", metavar="NAME"
+)
+@_option("--cloud-config", "", "Configuration file of the provider.", metavar="FILE")
+@_repeated("--nodes", "MIN:MAX:NAME", "A node group of the provider.")
+@_repeated("--node-group-auto-discovery", "SPEC", "Discover groups, for example asg:tag=KEY.")
+@click.option(
+    "-f",
+    "--filename",
+    multiple=True,
+    metavar="PATH",
+    help="NodeGroups, DeviceProfiles, priorities or a device configuration. May be repeated.",
+)
+@_option(
+    "--scheduler-config-file",
+    "",
+    "KubeSchedulerConfiguration; its extenders are called.",
+    metavar="FILE",
+)
+@_connection
+@_boolean("--dry-run", "false", "Log decisions and change nothing.")
+@_option("--address", ":8085", "Address of /metrics, /healthz and /readyz.")
+@_boolean("--leader-elect", "true", "Act only while holding a Lease.")
+@_option("--leader-elect-resource-name", "springtide-autoscaler", "Name of the Lease.")
+@_boolean(
+    "--write-status-configmap", "true", "Write the status, and keep backoffs across restarts."
+)
+@_duration("--scan-interval", "10s", "Time between loops. An unschedulable pod starts one early.")
+@_option(
+    "--expander",
+    "least-waste",
+    f"How to choose a group: a comma-separated list of {', '.join(EXPANDERS)}.",
+    ChoiceListParam(EXPANDERS),
+)
+@_count("--max-nodes-total", 0, "Maximum number of nodes in the cluster; 0 is unlimited.")
+@_option("--cores-total", "", "Limit on the CPU cores of the cluster.", metavar="0:MAX")
+@_option("--memory-total", "", "Limit on the memory of the cluster, in GiB.", metavar="0:MAX")
+@_repeated("--gpu-total", "TYPE:0:MAX", "Limit on the devices of a family (NVIDIA) or type.")
+@_boolean("--enforce-node-group-min-size", "false", "Scale groups up to their minimum size.")
+@_boolean("--balance-similar-node-groups", "false", "Spread new nodes over similar groups.")
+@_repeated("--balancing-ignore-label", "LABEL", "A label in which similar groups may differ.")
+@_option(
+    "--expendable-pods-priority-cutoff", -10, "Pods below this priority cause no scale-up.", int
+)
+@_duration("--new-pod-scale-up-delay", "0s", "Pods younger than this cause no scale-up.")
+@_repeated(
+    "--bypassed-scheduler-names",
+    "NAMES",
+    "Schedulers whose pods count before they are marked unschedulable.",
+)
+@_repeated("--startup-taint", "KEY", "A taint that marks a node as still starting.")
+@_repeated("--status-taint", "KEY", "A taint that new nodes will not have.")
+@_duration("--max-node-provision-time", "15m", "Time until a scale-up counts as failed.")
+@_duration(
+    "--max-node-startup-time", "15m", "Time that a new node has to get ready and register devices."
+)
+@_duration("--initial-node-group-backoff-duration", "5m", "First backoff after a failed scale-up.")
+@_duration("--max-node-group-backoff-duration", "30m", "Longest backoff of a group.")
+@_duration("--node-group-backoff-reset-timeout", "3h", "Time after which failures are forgotten.")
+@_count("--ok-total-unready-count", 3, "Number of unready nodes that is always tolerated.")
+@_option(
+    "--max-total-unready-percentage",
+    45,
+    "Share of unready nodes that pauses autoscaling.",
+    click.FloatRange(0, 100),
+    metavar="PERCENT",
+)
+@_boolean("--scale-down-enabled", "true", "Remove unneeded nodes.")
+@_duration("--scale-down-unneeded-time", "10m", "How long a node is unneeded before its removal.")
+@_duration(
+    "--scale-down-unready-time", "20m", "How long an unready node is unneeded before its removal."
+)
+@_duration("--scale-down-delay-after-add", "10m", "Pause of scale-down after a scale-up.")
+@_duration("--scale-down-delay-after-delete", "0s", "Pause of scale-down after a removal.")
+@_duration("--scale-down-delay-after-failure", "3m", "Pause of scale-down after a failed removal.")
+@_ratio("--scale-down-utilization-threshold", "Nodes with higher CPU or memory requests stay.")
+@_ratio("--scale-down-gpu-utilization-threshold", "Nodes with higher device utilization stay.")
+@_boolean("--ignore-daemonsets-utilization", "false", "Leave DaemonSet pods out of utilization.")
+@_boolean(
+    "--skip-nodes-with-system-pods", "true", "Keep nodes with kube-system pods without a PDB."
+)
+@_boolean("--skip-nodes-with-local-storage", "true", "Keep nodes with emptyDir or hostPath pods.")
+@_boolean(
+    "--skip-nodes-with-custom-controller-pods",
+    "true",
+    "Keep nodes with pods of custom controllers.",
+)
+@_duration(
+    "--unremovable-node-recheck-timeout", "5m", "Time until an unremovable node is checked again."
+)
+@_count("--max-scale-down-parallelism", 10, "Number of nodes that are removed at once.", 1)
+@_count("--max-drain-parallelism", 1, "Number of nodes with pods that are drained at once.", 1)
+@_count("--max-bulk-soft-taint-count", 10, "Number of PreferNoSchedule taints changed per loop.")
+@_duration("--node-delete-delay-after-taint", "5s", "Time between tainting and draining a node.")
+@_duration("--max-pod-eviction-time", "2m", "How long evictions are retried.")
+@_count("--max-graceful-termination-sec", 600, "How long to wait for evicted pods to terminate.")
+@_duration(
+    "--node-deletion-delay-timeout", "2m", "How long delay-deletion annotations hold a node."
+)
+@_duration("--extender-loop-budget", "20s", "Time for extender calls per loop; 0 is unlimited.")
+@_count("--extender-max-calls-per-loop", 5000, "Extender calls per loop; 0 is unlimited.")
+@_boolean("--extender-strict-tls", "false", "Reject extenders that have enableHTTPS but no CA.")
+@policy_options
+@click.pass_context
+def autoscaler(ctx: click.Context, /, **flags: Any) -> None:
+    """Run the autoscaler, unless a subcommand is given."""
+    if ctx.invoked_subcommand is not None:
+        if any(ctx.get_parameter_source(each) is ParameterSource.COMMANDLINE for each in flags):
+            ctx.fail(f"Put the flags after {ctx.invoked_subcommand!r}.")
+        return
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    from springtide.cli.autoscaler import run  # noqa: PLC0415 - keeps --help fast
+
+    run.execute(flags)
+
+
+@autoscaler.command("status")
+@_connection
+@click.option(
+    "-o",
+    "--output",
+    type=SuggestingChoice(("table", "json", "yaml")),
+    default="table",
+    show_default=True,
+    help="Output format.",
+)
+@click.pass_context
+def status(ctx: click.Context, /, **flags: str) -> None:
+    """Show node groups, scale-ups in progress, backoffs and pods that no group helps.
+
+    Exits with 1 if the autoscaler is paused or has written no status for five minutes.
+    """
+    from springtide.cli.autoscaler.status import show_status  # noqa: PLC0415 - keeps --help fast
+
+    ctx.exit(0 if show_status(**flags) else 1)

@@ -1,0 +1,261 @@
+"""Turns the flags of `springtide autoscaler` into settings, connects, and serves."""
+
+import math
+import re
+import socket
+import sys
+from collections.abc import Iterator, Mapping
+from functools import partial
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.providers import ProviderSettings, check_provider, open_provider
+from springtide.apps.autoscaler.server import AutoscalerServer
+from springtide.apps.autoscaler.settings import AutoscalerSettings, DrainOptions
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.cli.exit_codes import USAGE, CommandError
+from springtide.cli.serving import run_server
+from springtide.edge import files, kube
+from springtide.edge.cluster import CONFIG_MAPS
+from springtide.edge.json_log import Log
+from springtide.edge.machine import (
+    MachineClock,
+    MachineWallClock,
+    SeededRng,
+    random_bytes,
+    random_seed,
+)
+from springtide.engine.autoscaler.registry import RegistryOptions
+from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
+from springtide.engine.scaleup.quotas import CapacityQuota
+from springtide.engine.scaleup.similarity import GroupSimilarity
+from springtide.policies.expanders.price import PriceModel
+from springtide.policies.expanders.registry import build_expanders
+from springtide.runtime.leader_election import LeaderElectionConfig
+from springtide.runtime.service import open_listeners, serve, shutdown_event
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.extenders.classification import classify_extenders
+from springtide.state.extenders.http_filter import http_target
+from springtide.state.informers import ClusterInformers, watched_resources
+from springtide.state.registry import PlacementPolicies
+from springtide.wire import priorities
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.k8s.api_resources import ApiResource
+
+Flags = Mapping[str, Any]
+
+REQUEST_TIMEOUT_S: Final = 30.0
+_POSITIVE: Final = (
+    "scan_interval",
+    "max_node_provision_time",
+    "max_node_startup_time",
+    "initial_node_group_backoff_duration",
+)
+_OBJECT_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
+
+
+def execute(flags: Flags) -> None:
+    """Validate the configuration, then serve until SIGTERM or SIGINT."""
+    for name, problem in _invalid_flags(flags):
+        raise CommandError(f"--{name.replace('_', '-')} {problem}.", USAGE)
+    settings = _settings(flags)
+    build_expanders(settings.expanders, prices=PriceModel(cluster_size=0), rng=SeededRng(0))
+    found = _read_files(flags, settings)
+    provider = ProviderSettings(
+        name=flags["cloud_provider"],
+        cloud_config=flags["cloud_config"],
+        nodes=flags["nodes"],
+        auto_discovery=flags["node_group_auto_discovery"],
+        namespace=settings.namespace,
+        is_dry_run=settings.is_dry_run,
+    )
+    check_provider(provider, found)
+    run_server(partial(_serve, flags, settings, provider, found))
+
+
+async def _serve(
+    flags: Flags,
+    settings: AutoscalerSettings,
+    provider: ProviderSettings,
+    found: DecodedInput,
+    log: Log,
+) -> None:
+    clock, rng = MachineClock(), SeededRng(random_seed())
+    access = kube.ConnectionOptions(
+        kubeconfig=flags["kubeconfig"], context=flags["context"], timeout_s=REQUEST_TIMEOUT_S
+    )
+    election = None
+    if flags["leader_elect"] and not settings.is_dry_run:
+        election = LeaderElectionConfig(
+            namespace=settings.namespace,
+            name=flags["leader_elect_resource_name"],
+            identity=f"{socket.gethostname()}_{random_bytes(8).hex()}",
+            is_beside=False,
+        )
+    with open_listeners(flags["address"]) as listeners:
+        async with await kube.connect(access) as connection:
+            timing = kube.InformerTiming(clock=clock, rng=rng)
+            cluster = kube.KubeCluster(connection, waiting=timing)
+            context = AutoscalerContext(
+                cluster=cluster,
+                informers=ClusterInformers(
+                    cluster,
+                    found,
+                    policies=_policies(flags),
+                    resources=_resources(settings),
+                    log=log,
+                ),
+                settings=settings,
+                clock=clock,
+                calendar=MachineWallClock(),
+                rng=rng,
+                log=log,
+            )
+            server = AutoscalerServer(
+                context, partial(open_provider, provider, cluster, found, log), election
+            )
+            await serve(server.service(), listeners, shutdown_event(), log=log)
+
+
+def _resources(settings: AutoscalerSettings) -> Iterator[ApiResource]:
+    yield from watched_resources()
+    if "priority" in settings.expanders:
+        selector = f"metadata.namespace={settings.namespace},metadata.name={priorities.CONFIG_MAP}"
+        yield replace(CONFIG_MAPS, field_selector=selector)
+
+
+def _invalid_flags(flags: Flags) -> Iterator[tuple[str, str]]:
+    for name, value in flags.items():
+        if isinstance(value, float) and not math.isfinite(value):
+            yield name, "must be a finite number"
+    yield from (
+        (name, "must be positive, for example 10s") for name in _POSITIVE if not flags[name]
+    )
+    for name in ("max_node_group_backoff_duration", "node_group_backoff_reset_timeout"):
+        if flags[name] < flags["initial_node_group_backoff_duration"]:
+            yield name, "must be at least --initial-node-group-backoff-duration"
+    for name in ("namespace", "leader_elect_resource_name", "status_config_map_name"):
+        is_default = name == "status_config_map_name" and not flags[name]
+        if not is_default and not _OBJECT_NAME.fullmatch(flags[name]):
+            yield name, "must be a Kubernetes name of lowercase letters, digits, '-' and '.'"
+
+
+def _read_files(flags: Flags, settings: AutoscalerSettings) -> DecodedInput:
+    scheduler_file = flags["scheduler_config_file"]
+    paths = [*flags["filename"], *filter(None, [scheduler_file])]
+    found = decode(files.read(paths, sys.stdin.buffer))
+    if scheduler_file and found.scheduler is None:
+        raise CommandError(
+            f"--scheduler-config-file: {scheduler_file} must hold a KubeSchedulerConfiguration.",
+            USAGE,
+        )
+    if found.nodes or found.pods or found.manifests:
+        raise CommandError(
+            "--filename: nodes and workloads are read from the cluster. Pass only configuration, such as NodeGroups and DeviceProfiles.",
+            USAGE,
+        )
+    state = build_cluster_state(found, policies=_policies(flags))
+    for each in (*(each for each in found.problems if each.is_blocking), *state.picture.problems):
+        raise CommandError(
+            ": ".join(filter(None, (each.source, each.object, each.field, each.message))), USAGE
+        )
+    if found.scheduler is not None:
+        for index, extender in classify_extenders(found.scheduler, state.families).others:
+            http_target(index, extender, found.scheduler, allowed=settings.extender_calls)
+    return found
+
+
+def _policies(flags: Flags) -> PlacementPolicies:
+    return PlacementPolicies(
+        node=flags["node_policy"],
+        device=flags["device_policy"],
+        is_strict=flags["strict_hami"],
+        device_model=flags["device_model"],
+    )
+
+
+def _quotas(flags: Flags) -> tuple[CapacityQuota, ...]:
+    limits = []
+    if flags["cores_total"]:
+        limits.append((CPU, _maximum("--cores-total", flags["cores_total"])))
+    if flags["memory_total"]:
+        limits.append((MEMORY, _maximum("--memory-total", flags["memory_total"]) << 30))
+    for text in flags["gpu_total"]:
+        name, _, bounds = text.partition(":")
+        limits.append((name, _maximum("--gpu-total", bounds if name else "", "TYPE:")))
+    return (CapacityQuota(limits=tuple(limits)),) if limits else ()
+
+
+def _maximum(flag: str, text: str, prefix: str = "") -> int:
+    if not re.fullmatch(r"0:[0-9]{1,12}", text):
+        raise CommandError(
+            f"{flag} must have the form {prefix}0:MAX. For a minimum, set the groups' minimum sizes.",
+            USAGE,
+        )
+    return int(text[2:])
+
+
+def _settings(flags: Flags) -> AutoscalerSettings:
+    similarity = GroupSimilarity(ignored_labels=frozenset(flags["balancing_ignore_label"]))
+    return AutoscalerSettings(
+        namespace=flags["namespace"],
+        status_config_map=flags["status_config_map_name"],
+        writes_status=flags["write_status_configmap"],
+        is_dry_run=flags["dry_run"],
+        scan_s=flags["scan_interval"],
+        registry=RegistryOptions(
+            provision_s=flags["max_node_provision_time"],
+            startup_s=flags["max_node_startup_time"],
+            unready_count_ok=flags["ok_total_unready_count"],
+            unready_pct_max=flags["max_total_unready_percentage"],
+            backoff_s_initial=flags["initial_node_group_backoff_duration"],
+            backoff_s_max=flags["max_node_group_backoff_duration"],
+            backoff_reset_s=flags["node_group_backoff_reset_timeout"],
+        ),
+        startup_taints=flags["startup_taint"],
+        status_taints=flags["status_taint"],
+        expanders=flags["expander"],
+        limits=ScaleUpLimits(nodes_total_max=flags["max_nodes_total"], quotas=_quotas(flags)),
+        scale_up=ScaleUpOptions(
+            raises_to_minimum=flags["enforce_node_group_min_size"],
+            similarity=similarity if flags["balance_similar_node_groups"] else None,
+        ),
+        extender_calls=ExtenderCallOptions(
+            budget_s=flags["extender_loop_budget"],
+            calls_max=flags["extender_max_calls_per_loop"],
+            is_strict_tls=flags["extender_strict_tls"],
+        ),
+        priority_cutoff=flags["expendable_pods_priority_cutoff"],
+        new_pod_delay_s=flags["new_pod_scale_up_delay"],
+        bypassed_schedulers=frozenset(
+            name for names in flags["bypassed_scheduler_names"] for name in names.split(",")
+        ),
+        scales_down=flags["scale_down_enabled"],
+        scale_down=ScaleDownOptions(
+            utilization_threshold=flags["scale_down_utilization_threshold"],
+            gpu_utilization_threshold=flags["scale_down_gpu_utilization_threshold"],
+            ignores_daemon_sets=flags["ignore_daemonsets_utilization"],
+            unneeded_s=flags["scale_down_unneeded_time"],
+            unready_s=flags["scale_down_unready_time"],
+            recheck_s=flags["unremovable_node_recheck_timeout"],
+            skips_system_pods=flags["skip_nodes_with_system_pods"],
+            skips_local_storage=flags["skip_nodes_with_local_storage"],
+            skips_custom_controllers=flags["skip_nodes_with_custom_controller_pods"],
+            parallelism_max=flags["max_scale_down_parallelism"],
+            drain_parallelism_max=flags["max_drain_parallelism"],
+        ),
+        delay_after_add_s=flags["scale_down_delay_after_add"],
+        delay_after_delete_s=flags["scale_down_delay_after_delete"],
+        delay_after_failure_s=flags["scale_down_delay_after_failure"],
+        soft_taints_max=flags["max_bulk_soft_taint_count"],
+        drain=DrainOptions(
+            after_taint_s=flags["node_delete_delay_after_taint"],
+            eviction_s=flags["max_pod_eviction_time"],
+            termination_s=flags["max_graceful_termination_sec"],
+            delay_annotation_s=flags["node_deletion_delay_timeout"],
+        ),
+    )

@@ -1,0 +1,106 @@
+"""Seeded runs with faults: no limit or budget is broken, no pod stranded, no node left over.
+
+The fake cloud asserts the group limits, and the harness that no node is deleted under a pod.
+"""
+
+import asyncio
+import random
+from math import inf
+
+import pytest
+from springtide.engine.scaledown import ScaleDownOptions
+
+from springtide.edge.cluster import ApiServerError
+from springtide.edge.providers.port import ProviderError
+from springtide.engine.autoscaler.registry import RegistryOptions
+from springtide.engine.scaleup.inputs import ScaleUpLimits
+from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
+from tests.support.fakes.cloud import Pool
+from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
+
+NODES_MAX = 12
+SETTINGS = {
+    "limits": ScaleUpLimits(nodes_total_max=NODES_MAX),
+    "registry": RegistryOptions(
+        provision_s=150, startup_s=150, backoff_s_initial=60, backoff_s_max=120
+    ),
+    "scale_down": ScaleDownOptions(unneeded_s=20, recheck_s=30, drain_parallelism_max=2),
+    "delay_after_add_s": 20,
+    "delay_after_failure_s": 20,
+}
+HEALTHY = {"boot_s": 15, "driver_s": 15, "stock": inf, "cards": 2}
+POOL_FAULTS = [
+    {"boot_s": inf},
+    {"boot_s": 170},
+    {"driver_s": inf},
+    {"driver_s": 170},
+    {"cards": 1},
+    *({"stock": 1, "stock_out": how} for how in ("error", "instance", "silent")),
+]
+
+
+class FaultInjector:
+    """Fails provider and API calls, or kills the autoscaler, before or after they take effect."""
+
+    def __init__(self, cluster, rng):
+        self.cluster, self.rng, self.rate = cluster, rng, 0.04
+        cluster.cloud.around_call = lambda: self.strike(ProviderError)
+        for name in ("taint", "untaint", "evict", "patch_data"):
+            setattr(cluster.cluster, name, self.wrap(getattr(cluster.cluster, name)))
+
+    def wrap(self, method):
+        async def call(*args):
+            await self.strike(ApiServerError)
+            await method(*args)
+            await self.strike(ApiServerError)
+
+        return call
+
+    async def strike(self, error):
+        assert sum(self.cluster.targets.values()) <= NODES_MAX
+        if self.rng.random() < self.rate / 3:
+            self.cluster.process.cancel()
+            self.cluster.start(**SETTINGS)
+            await asyncio.Event().wait()
+        if self.rng.random() < self.rate:
+            raise error("injected")
+
+
+@pytest.mark.parametrize(
+    "seed", [*range(8), *(pytest.param(each, marks=pytest.mark.soak) for each in range(8, 500))]
+)
+@in_virtual_time
+async def test_faults_break_no_limit_and_strand_no_pod(seed):
+    rng = random.Random(seed)
+    pools = {"a": Pool(max_size=5, **HEALTHY), "b": Pool(min_size=1, target=1, **HEALTHY)}
+    cluster = AutoscaledCluster(**pools)
+    await cluster.run(35)
+    faults = FaultInjector(cluster, rng)
+    cluster.forbid_disruption("guarded")
+    cluster.start(**SETTINGS)
+
+    for step in range(12):
+        app = rng.choice(["web", "batch"])
+        cluster.deploy(app, rng.choice([0, 0, 2, 5, 22]), rng.choice([4000, 9000, 20000]))
+        cluster.deploy("guarded", step // 4, 6000)
+        cluster.deploy(
+            "gang", 2 * (step > 2), 6000, {GANG_ANNOTATION: "g", GANG_SIZE_ANNOTATION: "2"}
+        )
+        vars(pools[rng.choice("ab")]).update(HEALTHY | rng.choice([{}, rng.choice(POOL_FAULTS)]))
+        await cluster.cluster.connect(is_up=rng.random() > 0.1)
+        await cluster.run(rng.choice([10, 60, 150]))
+
+    faults.rate = 0
+    await cluster.cluster.connect(is_up=True)
+    for pool in pools.values():
+        vars(pool).update(HEALTHY)
+    for app in ("web", "batch"):
+        cluster.deploy(app, 4, 20000)
+    await cluster.run(700)
+    assert not cluster.pending
+    assert not [each for each in cluster.cluster.evicted if each.startswith(("guarded", "gang"))]
+
+    for app in ("web", "batch", "guarded", "gang"):
+        cluster.deploy(app, 0)
+    await cluster.run(200)
+    assert (cluster.targets, cluster.tainted) == ({"a": 0, "b": 1}, set())

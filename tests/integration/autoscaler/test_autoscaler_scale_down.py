@@ -1,0 +1,125 @@
+"""The controller removes a node only while that is safe, and cleans up when it is not."""
+
+import pytest
+
+from springtide.apps.autoscaler.settings import DrainOptions
+from tests.support.fakes.cloud import Pool
+from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster, in_virtual_time
+
+
+async def fragmented(**settings):
+    """Return two nodes whose pods would fit on one."""
+    cluster = AutoscaledCluster(a=Pool(target=2, boot_s=0, driver_s=0))
+    for app, mib in [("left", 8000), ("middle", 16000), ("right", 8000)]:
+        cluster.deploy(app, 1, mib)
+    await cluster.run(5)
+    cluster.deploy("middle", 0)
+    await cluster.run(5)
+    cluster.start(drain=DrainOptions(after_taint_s=60), **settings)
+    return cluster
+
+
+async def draining():
+    cluster = await fragmented()
+    await cluster.run(640)
+    assert len(cluster.tainted) == 1
+    return cluster
+
+
+@in_virtual_time
+async def test_pods_are_evicted_before_their_node_is_deleted():
+    cluster = await draining()
+
+    await cluster.run(900)
+
+    assert cluster.cloud.calls == [("a", -1)]
+    assert len(cluster.cluster.evicted) == 1
+    assert not cluster.pending
+    sample = cluster.context.metrics.registry.get_sample_value
+    assert sample("cluster_autoscaler_scaled_down_nodes_total", {"reason": "underutilized"}) == 1
+
+
+@pytest.mark.parametrize("trouble", ["refused", "budget", "newcomer", "crash", "stale", "provider"])
+@in_virtual_time
+async def test_an_interrupted_drain_leaves_the_node_usable(trouble):
+    cluster = await draining()
+
+    match trouble:
+        case "refused":
+            cluster.cluster.refuses_evictions = True
+        case "budget":
+            cluster.forbid_disruption("left")
+            cluster.forbid_disruption("right")
+        case "newcomer":
+            cluster.deploy("direct", 1, 1000, nodeName=min(cluster.tainted))
+        case "crash":
+            cluster.process.cancel()
+            cluster.start()
+        case "stale":
+            await cluster.cluster.connect(is_up=False)
+        case "provider":
+            cluster.cloud.is_down = True
+    await cluster.run(150)
+    assert bool(cluster.status.message) == (trouble in {"stale", "provider"})
+    cluster.cloud.is_down = False
+    await cluster.cluster.connect(is_up=True)
+    await cluster.run(45)
+
+    assert (cluster.cloud.calls, cluster.cluster.evicted, cluster.tainted) == ([], [], set())
+
+
+@in_virtual_time
+async def test_a_delay_annotation_postpones_the_deletion():
+    cluster = await draining()
+    annotations = {"delay-deletion.cluster-autoscaler.kubernetes.io/logs": "true"}
+    cluster.store.merge(
+        NODE_KIND, "", min(cluster.tainted), {"metadata": {"annotations": annotations}}
+    )
+
+    await cluster.run(100)
+    assert cluster.cluster.evicted
+    assert not cluster.cloud.calls
+
+    await cluster.run(100)
+    assert cluster.cloud.calls == [("a", -1)]
+
+
+@in_virtual_time
+async def test_a_zero_or_max_group_is_added_and_removed_in_one_call():
+    cluster = AutoscaledCluster(a=Pool(max_size=3))
+    cluster.documents[0]["groups"][0]["zeroOrMax"] = True
+    cluster.start()
+
+    for replicas in (1, 0):
+        cluster.deploy("web", replicas, 20000)
+        await cluster.run(900)
+
+    assert cluster.cloud.calls == [("a", 3), ("a", -3)]
+
+
+@in_virtual_time
+async def test_a_dry_run_logs_each_decision_once_and_writes_nothing():
+    cluster = await fragmented(is_dry_run=True)
+    cluster.deploy("big", 1, 20000)
+    await cluster.run(5)
+    version = cluster.store.version
+
+    await cluster.run(800)
+
+    decisions = [each["event"] for each in cluster.logs if each["event"].startswith("would")]
+    assert decisions == ["would_scale_up", "would_remove"]
+    assert (cluster.cloud.calls, cluster.store.version) == ([], version)
+
+
+@in_virtual_time
+async def test_companion_mode_protects_nodes_and_removes_none():
+    cluster, protected = await fragmented(), []
+
+    async def protect(_nodes, names):
+        protected.append(len(names))
+
+    cluster.cloud.protect = protect
+    await cluster.run(800)
+
+    assert set(protected) == {1}
+    assert (cluster.cloud.calls, cluster.tainted) == ([], set())

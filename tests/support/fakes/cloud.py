@@ -1,0 +1,117 @@
+"""An in-memory cloud provider whose instances become GPU nodes in an object store."""
+
+import itertools
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from math import inf
+
+from springtide.edge.providers.port import ProviderError
+from springtide.model.node_group import NodeGroup
+from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
+from tests.support.builders.gpu_clusters import hami_node, plain_node
+
+NODES = ("", "nodes")
+STOCK_OUT = ScaleUpFailure(code="STOCKOUT", message="out of stock", is_out_of_resources=True)
+
+
+def timestamp(unix_s):
+    return f"{datetime.fromtimestamp(unix_s, UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+@dataclass
+class Pool:
+    """Beyond `stock` instances, a launch fails: by "error", as a failed "instance", or "silent"."""
+
+    max_size: int = 10
+    min_size: int = 0
+    target: int = 0
+    cards: int = 1
+    boot_s: float = 60
+    driver_s: float = 60
+    stock: float = inf
+    stock_out: str = "instance"
+    machines: dict = field(default_factory=dict)
+
+
+@dataclass
+class Machine:
+    joins_s: float
+    registers_s: float
+    cards: int
+    failure: ScaleUpFailure | None = None
+    state: InstanceState = InstanceState.CREATING
+
+
+class FakeCloud:
+    """`calls` lists the applied writes. `around_call` is awaited before and after each call."""
+
+    def __init__(self, store, calendar, pools):
+        self.pools, self.calls = pools, []
+        self.is_down = False
+        self._store, self._calendar = store, calendar
+        self._numbers = itertools.count(1)
+
+    async def around_call(self):
+        if self.is_down:
+            raise ProviderError("the cloud is down")
+
+    async def groups(self, _nodes):
+        await self.around_call()
+        return [
+            ProviderGroup(
+                group=NodeGroup(name=name, min_size=pool.min_size, max_size=pool.max_size),
+                target=pool.target,
+                instances=tuple(
+                    Instance(id=key, state=each.state, failure=each.failure)
+                    for key, each in pool.machines.items()
+                ),
+            )
+            for name, pool in self.pools.items()
+        ]
+
+    async def increase_size(self, group, count):
+        pool = self.pools[group.name]
+        if pool.stock_out == "error" and pool.target + count > pool.stock:
+            raise ProviderError("out of stock", code="STOCKOUT", is_out_of_resources=True)
+        await self._resize(group, count)
+
+    async def decrease_target(self, group, count):
+        await self._resize(group, -count)
+
+    async def delete_instances(self, group, ids):
+        await self._resize(group, -len(ids), ids)
+
+    async def _resize(self, group, delta, deleted=()):
+        await self.around_call()
+        pool = self.pools[group.name]
+        assert group.target == pool.target, "the write is based on an old listing"
+        pool.target += delta
+        self.calls.append((group.name, delta))
+        for key in deleted:
+            if pool.machines.pop(key).state is InstanceState.RUNNING:
+                self._store.delete(NODES, "", key, {})
+        assert max(pool.min_size, len(pool.machines)) <= pool.target <= pool.max_size
+        self.tick()
+        await self.around_call()
+
+    def tick(self):
+        """Launch instances, and let those that are due join and register their cards."""
+        now_s = self._calendar.unix_s()
+        for name, pool in self.pools.items():
+            for index in range(len(pool.machines), pool.target):
+                machine = Machine(
+                    now_s + pool.boot_s, now_s + pool.boot_s + pool.driver_s, pool.cards
+                )
+                if index >= pool.stock:
+                    machine = Machine(inf, inf, 0, STOCK_OUT)
+                if index < pool.stock or pool.stock_out == "instance":
+                    pool.machines[f"{name}-{next(self._numbers)}"] = machine
+            for key, machine in pool.machines.items():
+                if machine.joins_s <= now_s:
+                    node = plain_node(key) | {"spec": {"providerID": key}}
+                    node["metadata"]["creationTimestamp"] = timestamp(now_s)
+                    self._store.create(NODES, "", node)
+                    machine.joins_s, machine.state = inf, InstanceState.RUNNING
+                if machine.registers_s <= now_s:
+                    self._store.merge(NODES, "", key, hami_node(key, machine.cards))
+                    machine.registers_s = inf
