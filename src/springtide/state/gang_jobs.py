@@ -2,13 +2,15 @@
 
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.annotations import NODE
+from springtide.base.generations import GenerationCache
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family
@@ -32,6 +34,8 @@ class _Members(msgspec.Struct):
     link: GangLink | None
     group: PodGroup | None
     pods: list[Pod] = []
+    pending: set[str] = set()
+    uses_hami: bool = False
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
@@ -49,21 +53,26 @@ def collect_jobs(
     *,
     schedulable: Container[str],
     classifier: PodClassifier,
+    cache: GenerationCache[Job],
 ) -> tuple[Job, ...]:
     """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node."""
     known = {(each.api, each.namespace, each.name): each for each in groups}
     by_name: dict[tuple[str, str], _Members] = {}
+    resolved: dict[Hashable, _Members] = {}
     for pod in pods:
-        link, group = _resolve_link(pod, known)
-        if link is not None:
-            name, kind = f"{link.name}/{link.replica}".rstrip("/"), link.api
-        else:
-            name, kind = (pod.owner.name, pod.owner.uid) if pod.owner else (pod.name, "Pod")
-        key = (f"{pod.namespace}/{name}", kind)
-        by_name.setdefault(key, _Members(link, group)).pods.append(pod)
+        origin = pod.namespace, pod.gang_links or pod.owner or pod.name
+        if (members := resolved.get(origin)) is None:
+            link, group = _resolve_link(pod, known)
+            members = resolved[origin] = by_name.setdefault(_name(pod, link), _Members(link, group))
+        members.pods.append(pod)
+        if pod.uid in schedulable:
+            members.pending.add(pod.uid)
+            # The device model depends on the nodes, so it can change for the same pods.
+            members.uses_hami |= bool(classifier.classify(pod).asks)
     names = Counter(name for name, _ in by_name)
+    cache.advance()
     jobs = [
-        _build_job(name if names[name] == 1 else f"{name}.{kind}", members, schedulable, classifier)
+        cache.get((name, kind), _build_job, name if names[name] == 1 else f"{name}.{kind}", members)
         for (name, kind), members in by_name.items()
     ]
     # Several pod groups of one owner each count their ranks from 0.
@@ -73,6 +82,13 @@ def collect_jobs(
         for job in jobs
     ]
     return tuple(sorted(jobs, key=lambda job: (job.created, job.key)))
+
+
+def _name(pod: Pod, link: GangLink | None) -> tuple[str, str]:
+    """Return the name of a pod's job, and what distinguishes it from other jobs of that name."""
+    if link is not None:
+        return f"{pod.namespace}/{link.name}/{link.replica}".rstrip("/"), link.api
+    return (f"{pod.namespace}/{pod.owner.name}", pod.owner.uid) if pod.owner else (pod.key, "Pod")
 
 
 def _resolve_link(
@@ -88,9 +104,7 @@ def _is_self_contained(link: GangLink) -> bool:
     return link.api == GangApi.ANNOTATION or bool(link.minimum)
 
 
-def _build_job(
-    key: str, members: _Members, schedulable: Container[str], classifier: PodClassifier
-) -> Job:
+def _build_job(key: str, members: _Members) -> Job:
     group = members.group
     tasks = _tasks(members.pods)
     live = [task for task in tasks if not (task.pod.is_terminating or task.pod.is_finished)]
@@ -112,11 +126,12 @@ def _build_job(
         created=(group and group.created) or min(pod.created for pod in members.pods),
         resource=resource,
         # HAMi uses some of the same resource names.
-        is_npu=bool(_NPU_RESOURCE.fullmatch(resource)) and not classifier.classify(first).asks,
+        is_npu=bool(_NPU_RESOURCE.fullmatch(resource))
+        and not (members.uses_hami or NODE in first.annotations),
         labels={**first.labels, **group.labels} if group else first.labels,
         annotations={**first.annotations, **group.annotations} if group else first.annotations,
         tasks=tuple(live),
-        pending=tuple([task for task in live if task.pod.uid in schedulable]),
+        pending=tuple([task for task in live if task.pod.uid in members.pending]),
         running=tuple([task for task in live if task.pod.node_name]),
         terminating=tuple([task for task in ended if task.pod.is_terminating]),
         failed=tuple([task for task in ended if not task.pod.is_terminating]),

@@ -7,6 +7,8 @@ import pytest
 from springtide.apps.snapshot.run import SnapshotOptions, run
 from springtide.model.gang_job import WaitReason
 from springtide.model.npu import ASCEND_910
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.gang_input import GangInputBuilder, build_gang_input
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.harness.gang_cluster import GangCluster, config_map
@@ -186,3 +188,55 @@ def test_snapshots_keep_health_reports_unless_anonymised():
     assert decode([InputSource("x", plain.data)]).config_maps == decode(sources).config_maps != ()
     assert b"secret" not in anonymous.data
     assert "no NPU health" in anonymous.notes[-1]
+
+
+def test_anonymised_jobs_keep_their_queues_and_name_no_policy():
+    cluster = GangCluster("a")
+    limit = {"nvidia.com/gpu": "4"}
+    cluster.others["queue"] = {
+        "apiVersion": "scheduling.volcano.sh/v1beta1",
+        "kind": "Queue",
+        "metadata": {"name": "secret"},
+        "spec": {
+            "parent": "root",
+            "capability": limit,
+            "deserved": limit,
+            "guarantee": {"resource": limit},
+        },
+        "status": {"state": "Open"},
+    }
+    cluster.add_job("j", queue="secret", annotations={POLICY: "chip8-node8"})
+    cluster.add_job("k", queue="default")
+
+    data = run([InputSource("dump", cluster.dump().encode())], SnapshotOptions(key=b"k" * 32)).data
+
+    found = decode([InputSource("x", data)])
+    (queue,) = found.queues
+    assert b"secret" not in data
+    assert POLICY.encode() not in data
+    assert {each.queue for each in found.pod_groups} == {queue.name, "default"}
+    assert queue.capability == queue.deserved == queue.guarantee == {"nvidia.com/gpu": 4}
+    assert (queue.parent, queue.is_open) == ("root", True)
+
+
+def test_the_builder_follows_changes_and_reuses_the_rest():
+    cluster, builder, inputs = GangCluster("a", "b", "z"), GangInputBuilder(), []
+    cluster.add_job("big", 9)
+
+    for change in (
+        lambda: cluster.add_job("j", 2),
+        cluster.cycle,
+        lambda: cluster.set_health("a", unhealthy=[1]),
+        lambda: cluster.groups["j"]["spec"].update(queue="other"),
+        lambda: cluster.pods["j-1"]["status"].update(phase="Failed"),
+        lambda: cluster.nodes.pop("b"),
+        lambda: cluster.delete_pods("j"),
+    ):
+        change()
+        found = decode([InputSource("dump", cluster.dump().encode())])
+        state = build_cluster_state(found)
+        inputs.append(builder.build(found, state))
+
+        assert inputs[-1] == build_gang_input(found, state)
+    assert inputs[0].jobs[0] is inputs[-1].jobs[0]
+    assert inputs[0].npu_nodes["z"] is inputs[-1].npu_nodes["z"]

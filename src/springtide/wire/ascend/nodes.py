@@ -1,7 +1,6 @@
 """Reads an `NpuNode` from a node's labels, annotations and health reports."""
 
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any, Final
 
 import msgspec
@@ -10,7 +9,7 @@ from springtide.model.node import Node
 from springtide.model.npu import CHIP_RESOURCES, CHIPS_MAX, NPU_CORE, NpuNode, chip_mask
 from springtide.model.resources import amounts
 from springtide.wire.ascend import keys
-from springtide.wire.ascend.health import HealthReports
+from springtide.wire.ascend.health import DeviceReport, NodeReports, read_status
 from springtide.wire.ascend.values import parse_chips, parse_integer, parse_json
 from springtide.wire.errors import MalformedObjectError
 
@@ -44,20 +43,20 @@ def chip_resource(node: Node) -> str:
 
 
 def read_npu_node(
-    node: Node, resource: str, reports: HealthReports, *, in_use: int, tracks_free_chips: bool
+    node: Node, resource: str, reports: NodeReports, *, in_use: int, tracks_free_chips: bool
 ) -> NpuNode:
     """Return a node's chips and health, or raise `MalformedObjectError`.
 
     `in_use` is the mask of the chips that pods hold; the device plugin lists only the others.
     """
-    report = reports.devices(node.name)
+    report = parse_json(reports.devices, keys.DEVICE_INFO_PREFIX + node.name, DeviceReport)
     lists = (report.device_info or report).device_list or {}
     listed, unhealthy, recovering, network = (
         chip_mask(parse_chips(lists.get(resource + suffix, ""), f"DeviceList[{resource}{suffix}]"))
         for suffix in ("", "-Unhealthy", "-Recovering", "-NetworkUnhealthy")
     )
     capacity = amounts(node.capacity or node.allocatable)
-    chips = _base_chips(node.annotations.get(keys.BASE_DEVICES_ANNOTATION, ""))
+    chips = chip_mask(base_devices(node))
     if not chips and lists:
         chips = listed | unhealthy | recovering | in_use
     elif not chips:
@@ -67,8 +66,8 @@ def read_npu_node(
             raise MalformedObjectError(_BASE_FIELD, reason)
         chips = chip_mask(range(count))
     withheld = 0 if tracks_free_chips or not lists else chips & ~listed & ~in_use
-    status = reports.status(keys.NODE_INFO_PREFIX, node.name)
-    switch = reports.status(keys.SWITCH_INFO_PREFIX, node.name)
+    status = read_status(reports.node, keys.NODE_INFO_PREFIX + node.name)
+    switch = read_status(reports.switch, keys.SWITCH_INFO_PREFIX + node.name)
     return NpuNode(
         name=node.name,
         resource=resource,
@@ -86,19 +85,15 @@ def read_npu_node(
         cores_per_chip=capacity.get(NPU_CORE, 0) // max(chips.bit_count(), 1),
         is_duo=node.labels.get("infer-card-type") == "card-300i-duo",
         shared_memory_mib=_shared_memory_mib(node.labels),
-        error="the node has no device report" if reports.has_devices and not lists else "",
+        error="the node has no device report" if reports.expects_devices and not lists else "",
     )
 
 
-def base_devices(text: str) -> dict[int, BaseDevice]:
+def base_devices(node: Node) -> dict[int, BaseDevice]:
     """Return the `baseDeviceInfos` annotation by physical id, or raise `MalformedObjectError`."""
+    text = node.annotations.get(keys.BASE_DEVICES_ANNOTATION)
     devices = parse_json(text or "{}", _BASE_FIELD, dict[str, BaseDevice])
     return {chip: each for name, each in devices.items() for chip in parse_chips(name, _BASE_FIELD)}
-
-
-@lru_cache(maxsize=16_384)
-def _base_chips(text: str) -> int:
-    return chip_mask(base_devices(text))
 
 
 def _subhealthy_chips(text: str, resource: str) -> int:

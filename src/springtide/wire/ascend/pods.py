@@ -81,7 +81,7 @@ def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> d
         written[_SHARING] = quota.policy
     # For other pods the device plugin writes these after it has mounted the chips.
     is_whole_node = not quota and chip_mask(grant.chips) == npu.chips
-    if (is_whole_node or _OPERATOR_LABEL in pod.labels) and (devices := _devices(node)):
+    if (is_whole_node or _OPERATOR_LABEL in pod.labels) and (devices := base_devices(node)):
         if not quota:
             written[keys.REAL_CHIPS_ANNOTATION] = format_chips(npu.resource, grant.chips)
         configuration = {
@@ -109,13 +109,9 @@ def _device_entry(chip: int, device: BaseDevice) -> dict[str, object]:
     }
 
 
-def _devices(node: Node) -> dict[int, BaseDevice]:
-    return base_devices(node.annotations.get(keys.BASE_DEVICES_ANNOTATION, ""))
-
-
 def _device_ids(node: Node) -> dict[int, int]:
     """Return the ids that replace physical ids in the resource annotation on Ascend 950."""
     if not node.labels.get(keys.CHIP_NAME_LABEL, "").startswith("Ascend950"):
         return {}
-    devices = _devices(node).items()
+    devices = base_devices(node).items()
     return {chip: each.device_id for chip, each in devices if each.device_id is not None}

@@ -10,7 +10,7 @@ import msgspec
 
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import is_supported_kind
-from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, is_pool_kind
+from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS, is_pool_kind
 
 
 class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
@@ -141,7 +141,7 @@ RESOURCES: Final = (
     ),
     *(
         ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={each}")
-        for each in (STATUS_CONFIG_MAP, VOLCANO_CONFIG_MAP)
+        for each in (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP)
     ),
     _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
     _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),

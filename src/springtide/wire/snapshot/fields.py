@@ -72,7 +72,8 @@ ENUMERATED: Final = API_WORDS.union(
 LABELS: Final = word_set("labels matchLabels nodeSelector selector clusterSelector")
 SELECTORS: Final = word_set("matchLabels matchExpressions nodeSelectorTerms")
 QUANTITIES: Final = word_set(
-    "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used"
+    "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used "
+    "deserved capability resource"
 )
 """Maps of resource names to quantities, unless they hold further maps."""
 AMOUNTS: Final = word_set(
