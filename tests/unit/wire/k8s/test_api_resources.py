@@ -25,8 +25,8 @@ def test_config_maps_are_chosen_by_their_label_or_name() -> None:
         "app.kubernetes.io/component=hami-scheduler",
         "mx-consumer-cim=true",
         "mx-consumer-volcano=true",
-        "metadata.name=cluster-autoscaler-status",
         "metadata.name=springtide-autoscaler-status",
+        "metadata.name=cluster-autoscaler-status",
         "metadata.name=volcano-scheduler-configmap",
     ]
 
