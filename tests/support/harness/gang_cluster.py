@@ -17,7 +17,7 @@ from springtide.wire.source import InputSource
 
 
 def config_map(namespace, name, data):
-    metadata = {"namespace": namespace, "name": name}
+    metadata = {"namespace": namespace, "name": name, "labels": {"mx-consumer-cim": "true"}}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
 

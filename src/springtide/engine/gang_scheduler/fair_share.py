@@ -122,7 +122,10 @@ class _Cycle:
         """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
         queues: dict[str, deque[Job]] = defaultdict(deque)
         for job in jobs:
-            queues[job.queue].append(job)
+            if job.running and missing_pods(job, ()):
+                yield job  # A partial gang holds devices that it cannot use yet.
+            else:
+                queues[job.queue].append(job)
         heap = sorted((self.shares.order(each[0]), name) for name, each in queues.items())
         while heap:
             _, name = heapq.heappop(heap)

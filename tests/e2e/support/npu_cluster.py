@@ -1,0 +1,229 @@
+"""NPU nodes, Volcano's CRDs and gang workloads on a real control plane."""
+
+import sys
+import threading
+import time
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from urllib.error import HTTPError
+
+from springtide.model.npu import ASCEND_910
+from springtide.wire import yaml
+from tests.e2e.support.bulk import create_all, metrics
+from tests.support.harness.gang_cluster import GangCluster
+from tests.support.harness.polling import eventually
+from tests.support.harness.ports import free_port
+
+EXAMPLE = Path(__file__).parents[3] / "examples" / "shared-cluster"
+CONFIG = EXAMPLE / "volcano-scheduler.conf"
+PODS = "/api/v1/namespaces/default/pods"
+SETS = "/apis/apps/v1/namespaces/default/statefulsets"
+GROUPS = "/apis/scheduling.volcano.sh/v1beta1/namespaces/default/podgroups"
+QUEUES = "/apis/scheduling.volcano.sh/v1beta1/queues"
+REPORTS = "/api/v1/namespaces/kube-system/configmaps"
+POLICY = "huawei.com/schedule_policy"
+POLICIES = {
+    "ordinary": {POLICY: "chip8-node8"},
+    "super-pod": {POLICY: "chip8-node8-sp", "sp-block": "16"},
+    "multilevel": {POLICY: "multilevel", "huawei.com/affinity-config": "level1=2"},
+}
+TERMINATION_S = 0.3
+
+
+def install_crd(plane, api_version, kind, *, scope="Namespaced", has_status=True):
+    """Install a CRD without a schema, and wait until it is served."""
+    (group, name), plural = api_version.split("/"), f"{kind.lower()}s".replace("ys", "ies")
+    schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    version = {"name": name, "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
+    version["subresources"] = {"status": {}} if has_status else {}
+    names = {"kind": kind, "plural": plural}
+    spec = {"group": group, "scope": scope, "names": names, "versions": [version]}
+    path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+    plane.create(path, {"metadata": {"name": f"{plural}.{group}"}, "spec": spec})
+    eventually(
+        lambda: plane.ask("GET", f"{path}/{plural}.{group}")["status"]["conditions"] or (),
+        lambda found: ("Established", "True") in {(each["type"], each["status"]) for each in found},
+    )
+
+
+class NpuCluster:
+    """Nodes `n0`, `n1` and so on, with two in a leaf and four in a super pod."""
+
+    def __init__(self, plane, nodes=8, scheduler_name="springtide-gang"):
+        self.plane, self.scheduler_name = plane, scheduler_name
+        self.objects, self.ports, self.violations = GangCluster(), {}, []
+        install_crd(plane, "scheduling.volcano.sh/v1beta1", "PodGroup", has_status=False)
+        install_crd(plane, "scheduling.volcano.sh/v1beta1", "Queue", scope="Cluster")
+        for index in range(nodes):
+            labels = {"leaf": f"l{index // 2}", "spine": f"s{index // 4}"}
+            node = self.objects.add_node(f"n{index}", labels=labels, super_pod=index // 4)
+            node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+        create_all(plane, "/api/v1/nodes", list(self.objects.nodes.values()))
+        create_all(plane, REPORTS, list(self.objects.others.values()))
+        classes = "/apis/scheduling.k8s.io/v1/priorityclasses"
+        for name, path in (("preempt.yaml", classes), ("reclaim.yaml", QUEUES)):
+            for document in yaml.load_documents((EXAMPLE / name).read_bytes(), name):
+                plane.create(path, document.value)
+        self._wait_for_taints(0)
+
+    def start(self, name, *arguments, kubeconfig=None):
+        """Start `springtide gang ...`, and wait until it listens."""
+        port = self.ports.setdefault(name, free_port())
+        kubeconfig = kubeconfig or self.plane.kubeconfig("admin")
+        flags = [f"--address=127.0.0.1:{port}", f"--kubeconfig={kubeconfig}", f"--config={CONFIG}"]
+        command = [sys.executable, "-m", "springtide", "gang", *arguments, *flags]
+        self.plane.processes.start(name, command)
+        self.plane.processes.wait_until(
+            lambda: self.metric(name, "leader") is not None, "listening", name=name, limit_s=90
+        )
+
+    def metric(self, process, name):
+        with suppress(OSError):
+            return metrics(self.ports[process])[f"springtide_gang_{name}"]
+
+    def patch(self, path, body):
+        return self.plane.ask("PATCH", path, body, content_type="application/merge-patch+json")
+
+    def cordon(self, names):
+        """Make exactly these nodes unschedulable."""
+        for name in self.objects.nodes:
+            self.patch(f"/api/v1/nodes/{name}", {"spec": {"unschedulable": name in names}})
+        self._wait_for_taints(len(names))
+
+    def set_health(self, node, **health):
+        self.objects.set_health(node, **health)
+        name = f"mindx-dl-deviceinfo-{node}"
+        self.patch(f"{REPORTS}/{name}", self.objects.others[name])
+
+    def submit(self, name, size, *, policy="ordinary", chips=8, labels=None, **group):
+        """Create a PodGroup and a StatefulSet."""
+        objects = GangCluster()
+        spec = {
+            "schedulerName": self.scheduler_name,
+            "priorityClassName": group.get("priorityClassName"),
+        }
+        group = {"minMember": max(size, 1), "queue": "default", **group}
+        objects.add_job(
+            name, 1, chips, labels=labels, annotations=POLICIES[policy], spec=spec, **group
+        )
+        del objects.groups[name]["metadata"]["ownerReferences"]
+        self.plane.create(GROUPS, objects.groups[name])
+        metadata = {"labels": {"app": name}, "annotations": {"scheduling.k8s.io/group-name": name}}
+        spec = {
+            "replicas": size,
+            "podManagementPolicy": "Parallel",
+            "selector": {"matchLabels": {"app": name}},
+            "template": {"metadata": metadata, "spec": objects.pods[f"{name}-0"]["spec"]},
+        }
+        self.plane.create(SETS, {"metadata": {"name": name}, "spec": spec})
+
+    def scale(self, name, size):
+        self.patch(f"{SETS}/{name}", {"spec": {"replicas": size}})
+
+    def pods(self, name=""):
+        return self.plane.ask("GET", f"{PODS}?labelSelector=app%3D{name}" if name else PODS)[
+            "items"
+        ]
+
+    def nodes_of(self, name):
+        """Return the node of each pod by rank, or None unless it is running."""
+        return [
+            pod["spec"]["nodeName"]
+            if pod["status"]["phase"] == "Running" and "deletionTimestamp" not in pod["metadata"]
+            else None
+            for pod in self.pods(name)
+        ]
+
+    def wait(self, name, running):
+        """Wait until this many pods of a workload run, and return its nodes."""
+        return eventually(
+            lambda: self.nodes_of(name), lambda found: sum(map(bool, found)) == running
+        )
+
+    def start_tidal_jobs(self, policy, action):
+        """Start training on the last four nodes, which it would not choose again by itself."""
+        field = "priorityClassName" if action == "preempt" else "queue"
+        self.cordon(["n0", "n1", "n2", "n3"])
+        self.submit("train", 4, policy=policy, **{field: "training"})
+        self.submit("infer", 0, **{field: "inference"})
+        home = self.wait("train", 4)
+        self.cordon([])
+        return home
+
+    def rise(self):
+        """Scale inference out until training is evicted, and return the inference nodes."""
+        for size in (4, 6):
+            self.scale("infer", size)
+            nodes = self.wait("infer", size)
+        self.wait("train", 0)
+        return nodes
+
+    def ebb(self):
+        """Scale inference to zero, and return the training nodes."""
+        self.scale("infer", 0)
+        eventually(lambda: self.pods("infer"), lambda found: not found)
+        return self.wait("train", 4)
+
+    def reset(self):
+        """Delete the workloads, and fail if an invariant was violated or a scheduler raised."""
+        self.plane.ask("DELETE", SETS)
+        eventually(lambda: self.plane.ask("DELETE", PODS)["items"], lambda found: not found)
+        self.plane.ask("DELETE", GROUPS)
+        self.cordon([])
+        for node in self.objects.nodes:
+            self.set_health(node)
+        assert not self.violations
+        for name in self.ports:
+            assert "Traceback" not in self.plane.processes.log(name).read_text()
+
+    @contextmanager
+    def kubelets(self):
+        """Start and stop pods, and check their chips as the Ascend device plugin would."""
+        stop, deleted_s = threading.Event(), {}
+
+        def run():
+            while not stop.wait(0.1):
+                pods = [
+                    pod for pod in self.pods() if pod["spec"].get("nodeName") in self.objects.nodes
+                ]
+                self._check_chips(pods)
+                for pod in pods:
+                    with suppress(HTTPError):
+                        self._sync(pod, deleted_s)
+
+        thread = threading.Thread(target=run)
+        thread.start()
+        try:
+            yield self
+        finally:
+            stop.set()
+            thread.join()
+
+    def _sync(self, pod, deleted_s):
+        path, uid = f"{PODS}/{pod['metadata']['name']}", pod["metadata"]["uid"]
+        if "deletionTimestamp" in pod["metadata"]:
+            if time.monotonic() - deleted_s.setdefault(uid, time.monotonic()) > TERMINATION_S:
+                self.plane.ask(
+                    "DELETE", path, {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}}
+                )
+        elif pod["status"]["phase"] == "Pending":
+            self.patch(f"{path}/status", {"metadata": {"uid": uid}, "status": {"phase": "Running"}})
+
+    def _check_chips(self, pods):
+        taken = set()
+        for pod in pods:
+            annotations, spec = pod["metadata"].get("annotations", {}), pod["spec"]
+            names = filter(None, annotations.get(ASCEND_910, "").split(","))
+            chips = {(spec["nodeName"], name) for name in names}
+            count = int(spec["containers"][0]["resources"].get("limits", {}).get(ASCEND_910, 0))
+            is_ordered = annotations.get("predicate-time", "").isdigit()
+            if count and (len(chips - taken) != count or not is_ordered):
+                self.violations.append((pod["metadata"]["name"], annotations))
+            taken |= chips
+
+    def _wait_for_taints(self, count):
+        def tainted():
+            nodes = self.plane.ask("GET", "/api/v1/nodes?labelSelector=leaf")["items"]
+            return sum(bool(each["spec"].get("taints")) for each in nodes)
+
+        eventually(tainted, lambda found: found == count)

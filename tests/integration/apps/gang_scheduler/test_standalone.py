@@ -1,0 +1,193 @@
+"""`gang run` under API failures and restarts."""
+
+import json
+from asyncio import sleep
+
+import pytest
+
+from springtide.edge.cluster import ClusterTimeoutError, ForbiddenError
+from springtide.model.npu import ASCEND_910
+from tests.support.fakes.kubernetes.device_plugin import pending_annotations
+from tests.support.fakes.kubernetes.live_fleet import gpu_node
+from tests.support.harness.gang_cluster import GangCluster
+from tests.support.harness.gang_service import PLACES, LiveGangs, in_virtual_time
+
+GPU = "nvidia.com/gpu"
+
+
+async def deny_rank_1(name, bind):
+    if name == "job-1":
+        raise ForbiddenError("denied by a webhook")
+    await bind()
+
+
+@pytest.mark.parametrize("is_applied", [True, False])
+@in_virtual_time
+async def test_chips_stay_taken_while_the_outcome_of_a_bind_is_unknown(is_applied):
+    live, late = LiveGangs(GangCluster("a")), []
+
+    async def time_out(name, bind):
+        if name == "job-0":
+            late.append(bind)
+            raise ClusterTimeoutError("no response")
+        await bind()
+
+    live.on_bind = time_out
+    live.submit("job", chips=4)
+    async with live.running():
+        live.submit("other", chips=4, spec={"priority": 9})
+        await sleep(5)
+        if is_applied:
+            await late[0]()
+        live.on_bind = lambda _, bind: bind()
+        await sleep(5)
+
+    chips = [live.get(name)["metadata"]["annotations"][ASCEND_910] for name in live.placement()]
+    assert len(set(",".join(chips).split(","))) == 8
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@in_virtual_time
+async def test_a_gang_that_cannot_be_completed_is_released(restarts):
+    live = LiveGangs(GangCluster("a", "b"))
+    live.on_bind = deny_rank_1
+    live.submit("job", 2)
+
+    async with live.running():
+        assert live.placement() == {"job-0": "a", "job-1": None}
+        await sleep(0 if restarts else 65)
+    async with live.running():
+        await sleep(65 if restarts else 0)
+
+    assert live.placement() == {"job-1": None}
+
+
+@in_virtual_time
+async def test_a_partial_gang_is_completed_before_other_jobs_start():
+    live = LiveGangs(GangCluster("a", "b"))
+    live.on_bind = deny_rank_1
+    live.submit("job", 2)
+    async with live.running():
+        live.on_bind = lambda _, bind: bind()
+    live.submit("early", queue="another", spec={"preemptionPolicy": "Never"})
+
+    async with live.running():
+        assert live.placement() == {"job-0": "a", "job-1": "b", "early-0": None}
+
+
+@in_virtual_time
+async def test_raising_the_minimum_releases_nothing():
+    live = LiveGangs(GangCluster("a", "b"))
+    live.submit("job", 2)
+
+    async with live.running():
+        live.store.merge(PLACES["PodGroup"], "default", "job", {"spec": {"minMember": 3}})
+        live.submit("job", 3)
+        await sleep(65)
+
+    assert live.placement() == {"job-0": "a", "job-1": "b", "job-2": None}
+
+
+@in_virtual_time
+async def test_a_blocked_eviction_is_retried_and_explained():
+    live = LiveGangs(GangCluster("a"))
+    live.submit("low")
+    live.store.protected.add("low-0")
+
+    async with live.running() as context:
+        live.submit("high", spec={"priority": 9})
+        await sleep(5)
+        (condition,) = live.get("high-0")["status"]["conditions"]
+        live.store.protected.clear()
+        await sleep(5)
+
+    assert condition["reason"] == "WaitingForPreemption"
+    assert "default/low" in condition["message"]
+    assert (live.placement(), context.metrics.evictions) == ({"high-0": "a"}, {"Preempt": 1})
+
+
+@pytest.mark.parametrize(
+    ("damage", "node"), [({}, "b"), ({"cache": "[{"}, "a"), ({"cache": None}, "a")]
+)
+@in_virtual_time
+async def test_the_cache_survives_a_restart_and_its_loss_costs_only_the_preference(damage, node):
+    live = LiveGangs(GangCluster("b"))
+    live.submit("job")
+    async with live.running():
+        await sleep(5)
+    live.remove("job-0")
+    live.create(GangCluster("a"))
+    live.submit("job")
+    live.store.merge(PLACES["ConfigMap"], "default", "volcano-cache", {"data": damage})
+
+    async with live.running():
+        await sleep(5)
+
+    status = json.loads(live.get("volcano-status", "ConfigMap")["data"]["status"])
+    assert (live.placement(), status["hitRate"]) == ({"job-0": node}, None if damage else 1)
+
+
+@in_virtual_time
+async def test_the_devices_of_hami_are_never_allocated():
+    objects = GangCluster("hami", "plain", resource=GPU)
+    objects.others.clear()
+    registration = pending_annotations(gpu_node("hami").devices, {}, when="")
+    objects.nodes["hami"]["metadata"]["annotations"] = registration
+    live = LiveGangs(objects)
+    live.submit("whole", 2, {GPU: 8}, minMember=1)
+    live.submit("share", 1, {GPU: 1, "nvidia.com/gpumem": 1000})
+
+    async with live.running():
+        assert live.placement() == {"share-0": None, "whole-0": "plain", "whole-1": None}
+
+    assert "HAMi manages the node" in str(live.get("whole-1")["status"])
+    assert "allocated by HAMi" in str(live.get("share-0")["status"])
+
+
+@in_virtual_time
+async def test_only_a_shortage_of_nodes_asks_for_a_scale_up_and_waiting_causes_no_writes():
+    objects = GangCluster("a")
+    objects.add_queue("small", capability={ASCEND_910: 4})
+    objects.add_job("limited", queue="small")
+    objects.add_job("large", 2)
+    objects.add_job("foreign", spec={"schedulerName": "default-scheduler"})
+    objects.add_job("empty", 0, minMember=2)
+    live = LiveGangs(objects)
+
+    async with live.running(enqueues=True):
+        await sleep(5)
+        version = live.store.version
+        await sleep(40)
+
+    reasons = {
+        name: [each["reason"] for each in live.get(name)["status"].get("conditions", ())]
+        for name in live.placement()
+    }
+    assert reasons == {
+        "foreign-0": [],
+        "large-0": ["Unschedulable"],
+        "large-1": ["Unschedulable"],
+        "limited-0": ["Queue"],
+    }
+    assert live.get("empty", "PodGroup")["status"] == {"phase": "Inqueue"}
+    assert live.store.version == version
+
+
+@pytest.mark.parametrize("damage", ["node", "report", "no report"])
+@in_virtual_time
+async def test_unreadable_input_is_not_a_fault(damage):
+    live = LiveGangs(GangCluster("a", "b"))
+    live.submit("job", labels={"fault-scheduling": "force"})
+    report = PLACES["ConfigMap"], "kube-system", "mindx-dl-deviceinfo-a"
+    async with live.running():
+        if damage == "node":
+            live.store.merge(PLACES["Node"], "", "a", {"status": {"allocatable": {"cpu": "?"}}})
+        elif damage == "report":
+            live.store.merge(*report, {"data": {"DeviceInfoCfg": "{"}})
+        else:
+            live.store.delete(*report, {})
+
+    async with live.running():
+        await sleep(120)
+
+    assert live.placement() == {"job-0": "a"}

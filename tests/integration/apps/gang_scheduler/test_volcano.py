@@ -1,0 +1,199 @@
+"""The extender's verbs, with recorded and constructed requests."""
+
+import gzip
+import json
+from asyncio import sleep
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from springtide.model.npu import ASCEND_910
+from tests.support.harness.gang_cluster import GangCluster
+from tests.support.harness.gang_service import PLACES, LiveGangs, in_virtual_time
+
+RECORDED = Path(__file__).parents[3] / "recorded" / "volcano"
+
+
+def task(live, name, status=1, node=""):
+    metadata = live.get(name)["metadata"]
+    return {
+        "UID": metadata["uid"],
+        "Status": status,
+        "NodeName": node,
+        "PodAnnotations": metadata["annotations"],
+    }
+
+
+async def scored(live, name, nodes):
+    body = {"task": task(live, name), "nodes": [{"Name": each} for each in nodes]}
+    return list((await live.post("prioritize", body))["nodeScore"])
+
+
+async def veto(live, name, node, status=2):
+    return (await live.post("allocateFunc", {"task": task(live, name, status, node)}))[
+        "errorMessage"
+    ]
+
+
+def load_session(live, session):
+    """Make the cluster what Volcano saw when it opened a session."""
+    jobs = session["Jobs"].values()
+    for kind, objects in {
+        "Node": [each["Node"] for each in session["Nodes"].values()],
+        "PodGroup": [job["PodGroup"] for job in jobs if job["PodGroup"]],
+        "Pod": [each["Pod"] for job in jobs for each in job["Tasks"].values()],
+    }.items():
+        place = PLACES[kind]
+        wanted = {
+            (each["metadata"].get("namespace", ""), each["metadata"]["name"]): each
+            for each in objects
+        }
+        for key in live.store.objects[place].keys() - wanted.keys():
+            live.store.delete(place, *key, {})
+        for key, each in wanted.items():
+            del each["metadata"]["resourceVersion"]
+            if each["spec"].get("nodeName") and ASCEND_910 in str(each["spec"]):
+                # The recorder chose no chips.
+                each["metadata"]["annotations"][ASCEND_910] = ",".join(
+                    f"Ascend910-{i}" for i in range(8)
+                )
+            if key in live.store.objects[place]:
+                live.store.merge(place, *key, each)
+            else:
+                live.store.create(place, key[0], each)
+
+
+@pytest.mark.parametrize("name", ["gang-decides-victims", "extender-decides-victims"])
+@in_virtual_time
+async def test_recorded_traffic_replays(name):
+    lines = gzip.decompress((RECORDED / f"{name}.jsonl.gz").read_bytes()).splitlines()
+    live, planned, accepted = LiveGangs(GangCluster()), {}, Counter()
+
+    async with live.running(behind_volcano=True):
+        for line in map(json.loads, lines):
+            verb, request = line["verb"], line["request"]
+            response = await live.post(verb, request)
+            assert response.keys() == line["answer"].keys()
+            if verb == "onSessionOpen":
+                load_session(live, request)
+                await sleep(0.1)
+            elif verb == "prioritize":
+                assert response["nodeScore"].keys() <= {each["Name"] for each in request["nodes"]}
+                planned[request["task"]["UID"]] = list(response["nodeScore"])
+            elif verb == "allocateFunc":
+                # Volcano chose its nodes without these scores, so some choices must be vetoed.
+                placed = request["task"]
+                for node in planned.pop(placed["UID"], ()):
+                    assert bool(response["errorMessage"]) == (placed["NodeName"] != node)
+                    right = await live.post(verb, {"task": placed | {"NodeName": node}})
+                    accepted[placed["Name"]] += not right["errorMessage"]
+            elif verb in {"preemptable", "reclaimable"}:
+                assert all(each in request["evictees"] for each in response["victims"])
+            else:
+                assert response == line["answer"]
+
+    assert {"train-0", "train-1"} <= set(+accepted)
+
+
+@in_virtual_time
+async def test_only_the_planned_node_is_accepted_and_the_pod_is_annotated_first():
+    live = LiveGangs(GangCluster("a", "b"))
+
+    async with live.running(behind_volcano=True):
+        live.submit("job", 2)
+        assert await scored(live, "job-1", "ab") == ["b"]
+        assert await veto(live, "job-1", "a") == "the plan of default/job puts rank 1 on b"
+        assert not await veto(live, "job-1", "b", status=4)
+        assert ASCEND_910 not in live.get("job-1")["metadata"]["annotations"]
+        assert not await veto(live, "job-1", "b")
+        half = {"TaskStatusIndex": {"2": {task(live, "job-1")["UID"]: {}}}}
+        assert await live.post("jobReady", {"job": half}) == {"status": False}
+
+    assert {ASCEND_910, "predicate-time"} <= live.get("job-1")["metadata"]["annotations"].keys()
+
+
+@in_virtual_time
+async def test_volcano_cannot_bind_with_the_chips_of_an_earlier_plan():
+    objects = GangCluster("a")
+    objects.add_pod("pod", 1, annotations={ASCEND_910: "Ascend910-7"})
+    live = LiveGangs(objects)
+
+    async with live.running(behind_volcano=True):
+        assert "earlier plan" in await veto(live, "pod", "a")
+        assert not await veto(live, "pod", "a")
+
+
+@in_virtual_time
+async def test_a_node_that_volcano_keeps_rejecting_is_replaced():
+    live = LiveGangs(GangCluster("a", "b"))
+    live.submit("job")
+
+    async with live.running(behind_volcano=True):
+        answers = [await sleep(1, await scored(live, "job-0", "b")) for _ in range(35)]
+
+    assert (answers[0], answers[-1]) == ([], ["b"])
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+@in_virtual_time
+async def test_an_offer_expires_unless_its_bind_may_be_under_way(is_accepted):
+    live = LiveGangs(GangCluster("a"))
+    live.submit("first")
+
+    async with live.running(behind_volcano=True):
+        live.submit("second")
+        await veto(live, "first-0", "a")
+        if not is_accepted:
+            await live.post("deallocateFunc", {"task": task(live, "first-0")})
+        await sleep(35)
+        assert bool(await veto(live, "second-0", "a")) == is_accepted
+
+
+@in_virtual_time
+async def test_a_gang_is_evicted_once_volcano_evicts_one_of_its_pods():
+    objects = GangCluster("a", "b")
+    objects.add_job("low", 2)
+    objects.cycle()
+    objects.add_job("high", spec={"priority": 9})
+    live = LiveGangs(objects)
+    body = {"evictor": task(live, "high-0"), "evictees": [task(live, "low-0", 32, "a")]}
+
+    async with live.running(behind_volcano=True):
+        await sleep(5, await live.post("preemptable", body))
+        assert (await live.post("preemptable", body))["victims"] == body["evictees"]
+        assert len(live.placement()) == 3
+        await sleep(3, await live.post("deallocateFunc", {"task": task(live, "low-0", 64, "a")}))
+        assert live.placement() == {"high-0": None}
+        assert not await veto(live, "high-0", "a")
+
+
+@in_virtual_time
+async def test_r50_the_sidecar_of_a_silent_volcano_does_nothing():
+    live = LiveGangs(GangCluster("a"))
+
+    async with live.running(behind_volcano=True):
+        await sleep(65)
+        live.submit("job")
+        version = live.store.version
+        await sleep(65)
+        assert await live.post("prioritize", {"task": task(live, "job-0")}) == 503
+        assert live.store.version == version
+
+
+@in_virtual_time
+async def test_malformed_requests_change_nothing():
+    live = LiveGangs(GangCluster("a"))
+    live.submit("job")
+    good = task(live, "job-0", 2, "a")
+    bodies = [b"", b"[]", b"{}", b'{"task":{"UID":"\xff"}}', b'{"x":' + b"[" * 100_000]
+    bodies += [
+        {"task": good | {"Status": "2"}},
+        {"task": good, "nodes": [None], "evictor": good, "evictees": [1]},
+    ]
+
+    async with live.running(behind_volcano=True):
+        version = live.store.version
+        verbs = ("prioritize", "allocateFunc", "deallocateFunc", "preemptable", "jobReady")
+        assert {await live.post(verb, body) for verb in verbs for body in bodies} == {400}
+        assert live.store.version == version

@@ -1,0 +1,114 @@
+"""Runs the gang scheduler's services on an in-memory cluster, in virtual time."""
+
+import asyncio
+import functools
+import json
+from contextlib import asynccontextmanager
+
+from springtide.apps.gang_scheduler.context import GangContext, GangSettings
+from springtide.apps.gang_scheduler.server import standalone_service, volcano_service
+from springtide.edge.serving import HttpRequest
+from springtide.runtime.service import freeze_heap_after
+from springtide.state.informers import ClusterInformers
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.fakes.object_store import KINDS, ObjectStore
+from tests.support.fakes.virtual_time import LoopClock, run
+from tests.support.harness.gang_cluster import GangCluster
+
+PLACES = {kind: place for place, kind in KINDS.items()}
+
+
+class _Clock(LoopClock):
+    def unix_s(self):
+        return 1_800_000_000 + self.monotonic_s()
+
+
+async def _inline(work):
+    return work()
+
+
+class LiveGangs(MemoryCluster):
+    """`on_bind` receives a pod's name and a function that binds it."""
+
+    def __init__(self, objects):
+        super().__init__(ObjectStore())
+        self.logged = []
+        self.on_bind = lambda _name, bind: bind()
+        self.create(objects)
+
+    async def bind(self, pod, node, *, annotations=None):
+        await self.on_bind(
+            pod.name, lambda: MemoryCluster.bind(self, pod, node, annotations=annotations)
+        )
+
+    def create(self, objects):
+        """Create those objects of a `GangCluster` that do not exist."""
+        for each in json.loads(objects.dump())["items"]:
+            metadata, place = each["metadata"], PLACES[each["kind"]]
+            metadata.pop("uid", None)
+            namespace = (
+                "" if each["kind"] in {"Node", "Queue"} else metadata.get("namespace", "default")
+            )
+            if (namespace, metadata["name"]) not in self.store.objects[place]:
+                self.store.create(place, namespace, each)
+
+    def submit(self, *arguments, **options):
+        objects = GangCluster()
+        objects.add_job(*arguments, **options)
+        self.create(objects)
+
+    def get(self, name, kind="Pod"):
+        return self.store.read(PLACES[kind], "default", name)
+
+    def remove(self, name):
+        self.store.delete(PLACES["Pod"], "default", name, {})
+
+    def placement(self):
+        pods = self.store.listed(PLACES["Pod"])
+        return {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in pods}
+
+    async def post(self, verb, body):
+        route = next(each for each in self.service.routes if each.endpoint.path == f"/{verb}")
+        data = body if isinstance(body, bytes) else json.dumps(body).encode()
+        response = await route.answer(HttpRequest(path=f"/{verb}", body=data))
+        return json.loads(response.body) if response.status == 200 else response.status
+
+    @asynccontextmanager
+    async def running(self, *, behind_volcano=False, **settings):
+        """Run a process, which is killed on exit."""
+
+        def log(event, **facts):
+            self.logged.append((event, facts))
+
+        context = GangContext(
+            cluster=self,
+            informers=ClusterInformers(self, log=log, with_preferences=True),
+            settings=GangSettings(scheduler_name="volcano", namespace="default", **settings),
+            clock=_Clock(),
+            calendar=_Clock(),
+            log=log,
+            offload=_inline,
+        )
+        self.service = (
+            volcano_service(context) if behind_volcano else standalone_service(context, None)
+        )
+        async with asyncio.TaskGroup() as group:
+            work = [
+                w for w in self.service.tasks if getattr(w, "func", None) is not freeze_heap_after
+            ]
+            tasks = [group.create_task(each()) for each in work]
+            if behind_volcano:
+                await self.post("onSessionClose", {})
+            await asyncio.sleep(2)
+            yield context
+            for task in tasks:
+                task.cancel()
+        assert not [facts for event, facts in self.logged if event == "bug"]
+
+
+def in_virtual_time(test):
+    @functools.wraps(test)
+    def wrapper(**arguments):
+        run(test(**arguments))
+
+    return wrapper
