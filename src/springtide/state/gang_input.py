@@ -3,10 +3,12 @@
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
+import msgspec
 from msgspec.structs import replace
 
+from springtide.base.generations import GenerationCache
 from springtide.model.config_map import ConfigMap
-from springtide.model.gang_job import GangConfig, GangInput
+from springtide.model.gang_job import GangConfig, GangInput, Job
 from springtide.model.node import Node
 from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_mask, free_mask
 from springtide.model.pod import Pod
@@ -15,13 +17,21 @@ from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_jobs import accelerator_request, collect_jobs
 from springtide.state.pods import with_unique_uids
-from springtide.wire.ascend.health import HealthReports
+from springtide.wire.ascend.health import HealthReports, NodeReports
 from springtide.wire.ascend.init_params import read_volcano_config
 from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
 from springtide.wire.ascend.nodes import chip_resource, read_npu_node
 from springtide.wire.ascend.pods import read_grant
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
+
+
+class _NodeEntry(msgspec.Struct, frozen=True):
+    """What one node contributes to the input."""
+
+    npu: NpuNode | None = None
+    grants: dict[str, ChipGrant] = {}
+    problems: tuple[InputProblem, ...] = ()
 
 
 def build_gang_input(
@@ -31,56 +41,69 @@ def build_gang_input(
     config: GangConfig | None = None,
     scheduler_name: str = "",
 ) -> GangInput:
-    """Return the jobs, NPU nodes and held chips of a cluster.
-
-    `config` overrides the Volcano configuration in the input. With a `scheduler_name`, only pods
-    that name it form jobs; the chips of all pods count.
-    """
-    problems: list[InputProblem] = []
-    config = config or _read_config(found.config_maps, problems)
+    """Return the input of one cycle, as `GangInputBuilder.build`. Pods may be manifests."""
     # Pending manifests are taken from the snapshot, where admission has filled in defaults.
-    waiting = {pod.uid: pod for pod in state.picture.waiting}
-    pods = [
-        pod if pod.node_name else waiting.get(pod.uid, pod)
-        for pod in with_unique_uids([*found.pods, *found.manifests], [])
-    ]
-    jobs = collect_jobs(
-        (
-            pod
-            for pod in pods
-            if scheduler_name in {"", pod.spec.scheduler_name} and not pod.is_daemon
-        ),
-        found.pod_groups,
-        schedulable=waiting,
-        classifier=state.classifier,
-    )
-    pods_on: dict[str, list[Pod]] = defaultdict(list)
-    for pod in pods:
-        if pod.node_name and accelerator_request(pod.spec)[1]:
+    admitted = {pod.uid: pod for pod in state.picture.waiting}
+    pods = with_unique_uids([*found.pods, *found.manifests], [])
+    found = replace(found, pods=tuple(admitted.get(pod.uid, pod) for pod in pods))
+    return GangInputBuilder().build(found, state, config=config, scheduler_name=scheduler_name)
+
+
+class GangInputBuilder:
+    """Builds the input of successive cycles, reading only the jobs and nodes that changed."""
+
+    def __init__(self) -> None:
+        self._jobs = GenerationCache[Job]()
+        self._nodes = GenerationCache[_NodeEntry]()
+
+    def build(
+        self,
+        found: DecodedInput,
+        state: ClusterState,
+        *,
+        config: GangConfig | None = None,
+        scheduler_name: str = "",
+    ) -> GangInput:
+        """Return the jobs, NPU nodes and held chips of a cluster's stored pods.
+
+        `config` overrides the Volcano configuration in the input. With a `scheduler_name`, only
+        pods that name it form jobs; the chips of all pods count.
+        """
+        problems: list[InputProblem] = []
+        config = config or _read_config(found.config_maps, problems)
+        pods_on: dict[str, list[Pod]] = defaultdict(list)
+        ours = []
+        for pod in found.pods:
             pods_on[pod.node_name].append(pod)
-    reports = HealthReports(found.config_maps, uses_clusterd=config.uses_clusterd)
-    nodes: dict[str, NpuNode] = {}
-    grants: dict[str, ChipGrant] = {}
-    for node in found.nodes:
-        if resource := chip_resource(node):
-            try:
-                npu = _read_node(node, resource, pods_on[node.name], reports, config, grants=grants)
-            except MalformedObjectError as error:
-                problems.append(_problem(f"Node/{node.name}", error, "The node takes no NPU pods."))
-                npu = NpuNode(name=node.name, resource=resource, error="its NPU data is malformed")
-            nodes[node.name] = npu
-    return GangInput(
-        config=config,
-        jobs=jobs,
-        npu_nodes=nodes,
-        grants=grants,
-        queues=found.queues,
-        budgets=found.budgets,
-        problems=tuple(
-            replace(each, source=found.sources.get(each.object, ""))
-            for each in (*problems, *reports.problems)
-        ),
-    )
+            if scheduler_name in {"", pod.spec.scheduler_name} and not pod.is_daemon:
+                ours.append(pod)
+        reports = HealthReports(found.config_maps, uses_clusterd=config.uses_clusterd)
+        self._nodes.advance()
+        entries = [
+            self._nodes.get(
+                node.name, _node_entry, node, pods_on[node.name], reports.of(node.name), config
+            )
+            for node in found.nodes
+        ]
+        problems += [problem for each in entries for problem in each.problems]
+        return GangInput(
+            config=config,
+            jobs=collect_jobs(
+                ours,
+                found.pod_groups,
+                schedulable={pod.uid for pod in state.picture.waiting},
+                classifier=state.classifier,
+                cache=self._jobs,
+            ),
+            npu_nodes={each.npu.name: each.npu for each in entries if each.npu},
+            grants={uid: grant for each in entries for uid, grant in each.grants.items()},
+            queues=found.queues,
+            budgets=found.budgets,
+            problems=tuple(
+                replace(each, source=found.sources.get(each.object, ""))
+                for each in (*problems, *reports.problems)
+            ),
+        )
 
 
 def _read_config(config_maps: Iterable[ConfigMap], problems: list[InputProblem]) -> GangConfig:
@@ -96,16 +119,22 @@ def _read_config(config_maps: Iterable[ConfigMap], problems: list[InputProblem])
     return config or GangConfig()
 
 
+def _node_entry(
+    node: Node, pods: Sequence[Pod], reports: NodeReports, config: GangConfig
+) -> _NodeEntry:
+    resource = chip_resource(node)
+    try:
+        return _read_node(node, resource, pods, reports, config) if resource else _NodeEntry()
+    except MalformedObjectError as error:
+        problem = _problem(f"Node/{node.name}", error, "The node takes no NPU pods.")
+        npu = NpuNode(name=node.name, resource=resource, error="its NPU data is malformed")
+        return _NodeEntry(npu, problems=(problem,))
+
+
 def _read_node(
-    node: Node,
-    resource: str,
-    pods: Sequence[Pod],
-    reports: HealthReports,
-    config: GangConfig,
-    *,
-    grants: dict[str, ChipGrant],
-) -> NpuNode:
-    """Return an NPU node, and add the chips of its pods to `grants`."""
+    node: Node, resource: str, pods: Sequence[Pod], reports: NodeReports, config: GangConfig
+) -> _NodeEntry:
+    grants: dict[str, ChipGrant] = {}
     held, idle = [], amounts(node.allocatable).get(resource, 0)
     for pod in pods:
         requested, count = accelerator_request(pod.spec)
@@ -126,10 +155,10 @@ def _read_node(
         node, resource, reports, in_use=in_use, tracks_free_chips=config.tracks_free_chips
     )
     if not all(grant.chips for grant in held):
-        return replace(npu, error="a pod holds chips that its annotations do not name")
-    if not npu.cores_per_chip and free_mask(npu, held).bit_count() > max(idle, 0):
-        return replace(npu, error="the device list and the kubelet disagree on the free chips")
-    return npu
+        npu = replace(npu, error="a pod holds chips that its annotations do not name")
+    elif not npu.cores_per_chip and free_mask(npu, held).bit_count() > max(idle, 0):
+        npu = replace(npu, error="the device list and the kubelet disagree on the free chips")
+    return _NodeEntry(npu, grants)
 
 
 def _problem(name: str, error: MalformedObjectError, effect: str) -> InputProblem:

@@ -7,6 +7,7 @@ from typing import Final, Literal
 import click
 
 from springtide.cli.exit_codes import INCOMPLETE
+from springtide.cli.gang import live_commands
 from springtide.cli.options import (
     ClusterOptions,
     DurationParam,
@@ -36,6 +37,11 @@ def gang() -> None:
     """Schedule gangs by topology and return them to their nodes."""
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
+
+gang.add_command(live_commands.run)
+gang.add_command(live_commands.volcano)
+gang.add_command(live_commands.status)
 
 
 @gang.command(short_help="Show the node and chips of each pending rank.")

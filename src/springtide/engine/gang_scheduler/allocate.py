@@ -31,7 +31,7 @@ def allocate(session: Session) -> None:
 def pending_jobs(session: Session) -> list[Job]:
     """Return the valid jobs with pending pods by priority and age, and report the invalid ones.
 
-    Within a priority, jobs whose previous nodes are mostly free go first. An older job would
+    Within a priority, jobs whose previous nodes are all free go first. An older job would
     otherwise take those nodes, and both would pull their images.
     """
     jobs = []
@@ -44,8 +44,8 @@ def pending_jobs(session: Session) -> list[Job]:
         else:
             jobs.append(job)
 
-    def order(job: Job) -> tuple[int, float, bool, str, str]:
-        return -job.priority, -_returning_share(session, job), not job.created, job.created, job.key
+    def order(job: Job) -> tuple[int, bool, bool, str, str]:
+        return -job.priority, not _can_return(session, job), not job.created, job.created, job.key
 
     return sorted(jobs, key=order)
 
@@ -123,12 +123,11 @@ def explain_shortage(session: Session, job: Job) -> Waiting:
     return Waiting(WaitReason.RESOURCES, message)
 
 
-def _returning_share(session: Session, job: Job) -> float:
-    """Return the share of pending ranks that fit their previous node, or 0 unless most do."""
-    if not session.config.prefer_previous_node:
-        return 0
-    returns = [session.can_return(job, task) for task in job.pending if task.count]
-    return sum(returns) / len(returns) if 2 * sum(returns) > len(returns) else 0
+def _can_return(session: Session, job: Job) -> bool:
+    ranked = [task for task in job.pending if task.count]
+    if not (ranked and session.config.prefer_previous_node):
+        return False
+    return all(session.can_return(job, task) for task in ranked)
 
 
 def _attempt(

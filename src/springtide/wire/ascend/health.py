@@ -38,6 +38,21 @@ class _StatusReport(msgspec.Struct, frozen=True, rename="pascal"):
     node_info: "_StatusReport | None" = None
 
 
+class NodeReports(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """One node's reports as JSON. `expects_devices` is set if any node has a device report."""
+
+    devices: str | bytes
+    node: str | bytes
+    switch: str | bytes
+    expects_devices: bool
+
+
+def read_status(text: str | bytes, field: str) -> str:
+    """Return the status of a node or its switch, or raise `MalformedObjectError`."""
+    report = parse_json(text or "{}", field, _StatusReport)
+    return (report.node_info or report).node_status
+
+
 class HealthReports:
     """The reports of all nodes. If both forms describe a node, `uses_clusterd` selects one."""
 
@@ -55,20 +70,16 @@ class HealthReports:
             for key in each.data.keys() & _PREFIX_BY_KEY.keys():
                 per_node[_PREFIX_BY_KEY[key] + node] = each.data[key]
         self._texts = per_node | aggregated if uses_clusterd else aggregated | per_node
-        self.has_devices = any(key.startswith(keys.DEVICE_INFO_PREFIX) for key in self._texts)
+        self._has_devices = any(key.startswith(keys.DEVICE_INFO_PREFIX) for key in self._texts)
 
-    def devices(self, node: str) -> DeviceReport:
-        """Return a node's chip lists, or raise `MalformedObjectError`."""
-        name = keys.DEVICE_INFO_PREFIX + node
-        return parse_json(self._texts.get(name, "{}"), name, DeviceReport)
-
-    def status(self, prefix: str, node: str) -> str:
-        """Return the status of a node or its switch, or raise `MalformedObjectError`."""
-        text = self._texts.get(prefix + node)
-        if not text:
-            return ""
-        report = parse_json(text, prefix + node, _StatusReport)
-        return (report.node_info or report).node_status
+    def of(self, node: str) -> NodeReports:
+        """Return the reports of one node."""
+        return NodeReports(
+            devices=self._texts.get(keys.DEVICE_INFO_PREFIX + node, "{}"),
+            node=self._texts.get(keys.NODE_INFO_PREFIX + node, ""),
+            switch=self._texts.get(keys.SWITCH_INFO_PREFIX + node, ""),
+            expects_devices=self._has_devices,
+        )
 
     def _split(self, config_map: ConfigMap) -> dict[str, bytes]:
         name = config_map.name

@@ -133,7 +133,9 @@ class _Anonymizer:
 
     def _value(self, value: Any, field: str, parent: str) -> Any:
         if isinstance(value, str):
-            is_name = field.endswith(("name", "Name", "namespace", "namespaces", "Names"))
+            is_name = field.endswith(
+                ("name", "Name", "namespace", "namespaces", "Names", "queue", "parent")
+            )
             rule = self._rules.get(field, self._names.text if is_name else self._enumerated)
             return self._rules.get((parent, field), rule)(value)
         if isinstance(value, list):
