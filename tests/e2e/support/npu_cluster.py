@@ -54,17 +54,21 @@ class NpuCluster:
         self.objects, self.ports, self.violations = GangCluster(), {}, []
         install_crd(plane, "scheduling.volcano.sh/v1beta1", "PodGroup", has_status=False)
         install_crd(plane, "scheduling.volcano.sh/v1beta1", "Queue", scope="Cluster")
-        for index in range(nodes):
-            labels = {"leaf": f"l{index // 2}", "spine": f"s{index // 4}"}
-            node = self.objects.add_node(f"n{index}", labels=labels, super_pod=index // 4)
-            node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
-        create_all(plane, "/api/v1/nodes", list(self.objects.nodes.values()))
-        create_all(plane, REPORTS, list(self.objects.others.values()))
+        self.grow(nodes)
         classes = "/apis/scheduling.k8s.io/v1/priorityclasses"
         for name, path in (("preempt.yaml", classes), ("reclaim.yaml", QUEUES)):
             for document in yaml.load_documents((EXAMPLE / name).read_bytes(), name):
                 plane.create(path, document.value)
         self._wait_for_taints(0)
+
+    def grow(self, size):
+        first = len(self.objects.nodes)
+        for index in range(first, size):
+            labels = {"leaf": f"l{index // 2}", "spine": f"s{index // 4}"}
+            node = self.objects.add_node(f"n{index}", labels=labels, super_pod=index // 4)
+            node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+        create_all(self.plane, "/api/v1/nodes", list(self.objects.nodes.values())[first:])
+        create_all(self.plane, REPORTS, list(self.objects.others.values())[first:])
 
     def start(self, name, *arguments, kubeconfig=None):
         """Start `springtide gang ...`, and wait until it listens."""

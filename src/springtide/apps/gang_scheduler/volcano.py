@@ -113,12 +113,14 @@ class VolcanoController(GangController):
 
     async def prioritize(self, request: TaskRequest) -> Response:
         """Give the planned node a dominant score. An error makes Volcano skip these nodes."""
+        if not request.nodes:
+            return {"nodeScore": {}, "errorMessage": ""}
         uid, scores, error = request.task.uid, {}, ""
         job, task = await self._find(uid) or (None, None)
         if job is None or task is None:
             error = _UNKNOWN_POD
         elif task.count and (node := self._planned_node(uid)):
-            if any(each.name == node for each in request.nodes or ()):
+            if any(each.name == node for each in request.nodes):
                 scores[node] = PLANNED_SCORE
                 self._offers[job.key].missed.discard(uid)
             else:

@@ -78,7 +78,7 @@ async def test_recorded_traffic_replays(name):
             if verb == "onSessionOpen":
                 load_session(live, request)
                 await sleep(0.1)
-            elif verb == "prioritize":
+            elif verb == "prioritize" and request["nodes"]:
                 assert response["nodeScore"].keys() <= {each["Name"] for each in request["nodes"]}
                 planned[request["task"]["UID"]] = list(response["nodeScore"])
             elif verb == "allocateFunc":
