@@ -30,20 +30,20 @@ class InternedPredicate(Generic[KeyT]):
     Thousands of nodes typically share a few dozen taint sets.
     """
 
-    __slots__ = ("_answers", "_pod_info", "_interner")
+    __slots__ = ("_answers", "_interner", "_predicate")
 
     def __init__(
         self, interner: Interner[KeyT], ask: Callable[[Sequence[KeyT]], Sequence[bool]]
     ) -> None:
         self._interner = interner
-        self._pod_info = ask
+        self._predicate = ask
         self._answers: Bool = np.zeros(0, np.bool_)
 
     def of(self, codes: Int32) -> Bool:
         """Return the predicate's value for each code."""
         known = len(self._answers)
         if known < len(self._interner):
-            fresh = self._pod_info(self._interner.values[known:])
+            fresh = self._predicate(self._interner.values[known:])
             self._answers = np.concatenate([self._answers, np.array(fresh, np.bool_)])
         return self._answers.take(codes)
 
