@@ -402,7 +402,7 @@ def test_a_scale_that_somebody_else_wrote_is_not_written_over() -> None:
     async def work(executor: CountExecutor) -> None:
         await executor.observe()
         side.api.version += 1
-        with pytest.raises(ActionFailedError, match="decide again"):
+        with pytest.raises(ActionFailedError, match="Read it again and retry"):
             await executor.scale(order(3))
 
     side.run(work)

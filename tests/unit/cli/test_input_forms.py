@@ -199,7 +199,7 @@ def test_an_oversized_file_is_rejected_by_its_size(tmp_path):
     path.touch()
     os.truncate(path, files.SOURCE_BYTES_MAX + 1)
 
-    with pytest.raises(files.FileTooLargeError, match="more than 2 GiB"):
+    with pytest.raises(files.FileTooLargeError, match="larger than 2 GiB"):
         files.read([str(path)], io.BytesIO())
 
 

@@ -77,7 +77,7 @@ def test_a_malformed_registration_closes_its_node_and_no_other() -> None:
 
     (problem,) = found.problems
     assert (problem.source, problem.object) == ("cluster.json", "Node/broken")
-    assert '[0].count is the text "ten"' in problem.message
+    assert '[0].count is the string "ten"' in problem.message
     report = plan(*sources(broken, node("sound", [HEALTHY]), pod("p")))
     assert [(each.pod, each.node) for each in report.fitting] == [("team/p", "sound")]
 

@@ -280,7 +280,7 @@ def test_a_pod_that_names_a_device_fits_no_template() -> None:
         (b'{"Pod":{"metadata":{"name":7}},"Nodes":{}}', "Malformed", "Pod cannot be read"),
         (b'{"Pod":{"metadata":{"name":"p"}},"Nodes":{"items":[7]}}', "Malformed", "items[0]"),
         (b'{"Pod":{"metadata":{"name":"p"}},"Nodes":{"items":7}}', "Malformed", "items"),
-        (body(pod(), *(node(str(n)) for n in range(4))), "Invalid", "at most 3"),
+        (body(pod(), *(node(str(n)) for n in range(4))), "Invalid", "the limit per request is 3"),
     ],
 )
 def test_what_cannot_be_answered_says_why(call: bytes, outcome: str, why: str) -> None:

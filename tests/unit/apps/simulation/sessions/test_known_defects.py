@@ -113,7 +113,7 @@ def test_s9_thousands_of_nodes_fit_into_a_call_and_a_bound_is_told() -> None:
     )
 
     assert answer.fitting == 2_000
-    assert "at most 1000" in read(bounded.body)["Error"]
+    assert "the limit per request is 1000" in read(bounded.body)["Error"]
 
 
 def test_s10_what_one_caller_can_make_the_process_hold_is_bounded() -> None:
