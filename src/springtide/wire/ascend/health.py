@@ -28,6 +28,7 @@ class DeviceReport(msgspec.Struct, frozen=True, rename="pascal"):
 
     device_list: dict[str, str] | None = None
     device_info: "DeviceReport | None" = None
+    update_time: int = 0
     super_pod: int = msgspec.field(default=-1, name="SuperPodID")
     rack: int | None = msgspec.field(default=None, name="RackID")
 
