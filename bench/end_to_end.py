@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from bench.figure import Figure
+from bench.figure import Figure, process_cpu_s
 from tests.e2e.support import extender_process
 from tests.e2e.support.bulk import (
     NODE_GRACE_S,
@@ -149,10 +149,10 @@ def run(situation: Scenario) -> ScenarioResult:
 def _measure_scenario(situation: Scenario, watched: RunningCluster) -> ScenarioResult:
     bodies = [_pod(f"pod-{number}", situation.policy) for number in range(situation.pods)]
     told, requests = metrics(watched.port), _requests(watched.plane)
-    cpu_s = {whose: _cpu_s(pid) for whose, pid in watched.pids.items()}
+    cpu_s = {whose: process_cpu_s(pid) for whose, pid in watched.pids.items()}
     begun_s = time.perf_counter()
     created_s = _create_and_wait(watched, bodies)
-    spent_s = {whose: _cpu_s(pid) - cpu_s[whose] for whose, pid in watched.pids.items()}
+    spent_s = {whose: process_cpu_s(pid) - cpu_s[whose] for whose, pid in watched.pids.items()}
     return ScenarioResult(
         took_s=max(watched.plugins.bound_s.values()) - begun_s,
         created_s=created_s,
@@ -220,11 +220,6 @@ def _quantile(told: Mapping[str, float], call: str, part: float) -> float:
     )
     wanted = max(count for _, count in buckets) * part
     return next(bound for bound, count in buckets if count >= wanted)
-
-
-def _cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _memory_mib(pid: int) -> float:

@@ -107,7 +107,16 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
 def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
     plots = []
     for seed in (1, 1, 2):
-        gang("simulate", tide(), "--churn=0.9", "--days=1", "--seed", seed, "--svg", tmp_path / "plot.svg")
+        gang(
+            "simulate",
+            tide(),
+            "--churn=0.9",
+            "--days=1",
+            "--seed",
+            seed,
+            "--svg",
+            tmp_path / "plot.svg",
+        )
         plots.append((tmp_path / "plot.svg").read_text())
 
     assert plots[0] == plots[1] != plots[2]
