@@ -18,20 +18,20 @@ from typing import Any, Final
 from msgspec import structs
 
 from springtide.base.annotations import NODE
-from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
-from springtide.engine.placement.admission import EXCEEDED, admit_pod, quota_denial
+from springtide.engine.extender.patches import ReservationPatches
+from springtide.engine.placement.admission import admit_pod, quota_denial
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.device import Inventory
-from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.pods import to_pod
 from tools.replay.hami_comparison import Comparison
-from tools.replay.hami_defects import allowing_defects
-from tools.replay.hami_families import Json, recorded_families
-from tools.replay.hami_format import allocations_of, schema_pod
+from tools.replay.hami_defects import allowing_defects, hardware_difference
+from tools.replay.hami_families import Json, has_random_groups, recorded_families
+from tools.replay.hami_format import allocations_of, is_allocation, schema_pod
 from tools.replay.hami_nodes import Nodes
 from tools.replay.hami_placement import NodePlacements, PlacementChecker
 from tools.replay.hami_report import DIFFERENCES, KnownDifferenceError, ScenarioReport
@@ -40,8 +40,7 @@ from tools.replay.hami_state import State
 
 __all__ = ["DIFFERENCES", "PlacementReplay", "ScenarioReport", "load", "replay", "replay_scenario"]
 
-STABLE_MAX: Final = 12
-"""HAMi's sort is stable up to this many devices; ours always is."""
+_GENERIC_DENIALS: Final = ("is privileged", "pod has node assigned", "pod has no containers")
 
 
 def replay_scenario(scenario: Json, configs: Mapping[str, str]) -> list[str]:
@@ -101,12 +100,9 @@ class PlacementReplay:
         self.report = report
         self.scenario = scenario
         self.is_lost = False
-        flags, vendor = scenario["flags"], scenario["id"].partition("-")[0]
-        self.kinds = recorded_families(
-            vendor, configs[scenario["config"]], flags, is_strict=is_strict
-        )
+        flags = scenario["flags"]
+        self.kinds = recorded_families(configs[scenario["config"]], flags, is_strict=is_strict)
         self.families = {kind.family.name: kind.family for kind in self.kinds}
-        self.has_others = vendor not in {name.lower() for name in self.families}
         self.parts = DecodeCache()
         self.pods: dict[str, Pod] = {}
         self.state = State(self.families, is_strict=is_strict)
@@ -115,10 +111,9 @@ class PlacementReplay:
             self.kinds,
             self.state,
             report=report,
-            has_others=self.has_others,
-            is_stable=scenario["maxDevicesPerNode"] <= STABLE_MAX,
+            excuse=hardware_difference(scenario),
         )
-        self._is_by_chance = any(kind.groups_by_chance for kind in self.kinds)
+        self._is_by_chance = has_random_groups(scenario)
         self.nodes = Nodes(
             self.kinds, self.state, flags=flags, report=report, expect=self.compare.expect
         )
@@ -245,7 +240,8 @@ class PlacementReplay:
         given = answers.allocations.get(node)
         if given is None:
             return
-        ours = {k: v for each in given for k, v in self.families[each.family].encode(each).items()}
+        patch = ReservationPatches(self.families).reserving(pod, node, given, at_s=0)
+        ours = {key: text for key, text in patch.annotations.items() if text}
         self.compare.annotations(ours, pod, outcome["annotations"])
         self._store(pod, ours, step, node)
         self.compare.read_back(pod, given, node)
@@ -398,7 +394,9 @@ class PlacementReplay:
         self.pods[pod.key] = pod
         if outcome["result"] == "placed":
             if any(
-                _is_short(outcome["annotations"].get(key), pod) for key in self.compare.text_keys()
+                _is_short(text, pod)
+                for key, text in outcome["annotations"].items()
+                if is_allocation(key)
             ):
                 self.state.unpadded.add(pod.uid)
             self._store(pod, outcome["annotations"], step, outcome["node"])
@@ -407,18 +405,13 @@ class PlacementReplay:
 
     def _pod_of(self, step: Json) -> Pod | Rejection | None:
         if step["do"] == "retry":
-            pod = self.pods.get(step["pod"])
-            if pod is not None:
-                self._leave_out_others(pod.spec)
-            return pod
+            return self.pods.get(step["pod"])
         pod = self._decoded(step["pod"])
-        self._leave_out_others(pod.spec)
         if not step.get("webhook", True):
             return pod
         recorded = (step.get("outcome") or step["outcomes"][0]["outcome"]).get("webhook", {})
         message = recorded.get("message", "")
-        is_own = message == EXCEEDED or any(kind.is_own_denial(message) for kind in self.kinds)
-        if not recorded.get("allowed") and not is_own:
+        if message.endswith(_GENERIC_DENIALS):
             raise KnownDifferenceError("admission")
         if "already has different scheduler" in message:
             return pod
@@ -427,19 +420,9 @@ class PlacementReplay:
             return answer
         if recorded.get("allowed"):
             self.compare.admission(pod, answer.spec, recorded)
+            added = recorded.get("annotations", {})
+            answer = structs.replace(answer, annotations={**answer.annotations, **added})
         return quota_denial(answer, self.families, quotas=self.state.ledger.quotas) or answer
-
-    def _leave_out_others(self, spec: PodSpec) -> None:
-        """Skip pods that request unsupported device families."""
-        if not self.has_others:
-            return
-        ours = frozenset(
-            name for family in self.families.values() for name in family.resource_names()
-        )
-        for container in (*spec.init_containers, *spec.containers):
-            for name, _ in (*container.limits, *container.requests):
-                if is_extended_resource(name) and name not in ours:
-                    raise KnownDifferenceError("other families")
 
     def _decoded(self, pod: Json) -> Pod:
         return to_pod(schema_pod(pod), self.parts)

@@ -4,9 +4,7 @@ A known difference is counted in the report, or raises `KnownDifferenceError` if
 step cannot be compared.
 """
 
-import json
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from springtide.base.quantity import parse
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
@@ -16,6 +14,8 @@ from springtide.model.rejection import Rejection
 from springtide.model.resources import Resources
 from tools.replay.hami_families import Json, RecordedFamily
 from tools.replay.hami_format import (
+    comparable,
+    is_allocation,
     nano,
     sorted_shares,
     texts,
@@ -31,8 +31,8 @@ from tools.replay.hami_state import State
 class Comparison:
     """Collects the current step's differences in `found`.
 
-    `is_any_order`: device order was random. `has_others`: unsupported families may be present.
-    `is_stable`: HAMi's sort was stable.
+    `is_any_order`: device order was random.
+    `excuse`: the known difference that covers the scenario's nodes.
     """
 
     def __init__(
@@ -41,23 +41,21 @@ class Comparison:
         state: State,
         *,
         report: ScenarioReport,
-        has_others: bool,
-        is_stable: bool,
+        excuse: str,
     ) -> None:
         self.found: list[str] = []
         self.is_any_order = False
         self.report = report
         self.kinds = kinds
         self.state = state
-        self.has_others = has_others
-        self._is_stable = is_stable
+        self._excuse = excuse
 
     def expect(self, what: str, recorded: object, ours: object) -> None:
         """Record a difference if the values are unequal."""
         if recorded == ours:
             return
-        if not self._is_stable:
-            raise KnownDifferenceError("stable sort")
+        if self._excuse:
+            raise KnownDifferenceError(self._excuse)
         self.found.append(f"{what}: recorded {recorded!r}, ours {ours!r}")
 
     def admission(self, pod: Pod, spec: PodSpec, recorded: Json) -> None:
@@ -96,7 +94,7 @@ class Comparison:
         }
         # HAMi knows the node through another family and reports too few devices.
         for name in failed.keys() & told.keys():
-            is_known = name in self.state.foreign or name in self.state.registered
+            is_known = name in self.state.registered
             if is_known and told[name] == TOO_FEW and NODE_UNREGISTERED in ours[name]:
                 failed[name] = TOO_FEW
                 self.report.skipped["registered by others"] += 1
@@ -106,19 +104,18 @@ class Comparison:
         self, deciding: PlacementChecker, scores: Mapping[str, float], outcome: Json
     ) -> None:
         """Compare the scores of the nodes that fit, and which of them is chosen."""
-        if not self.state.foreign.isdisjoint(scores):
-            raise KnownDifferenceError("other families")
+        recorded = {name: text.lstrip("-") for name, text in outcome["scores"].items()}
         node, best = outcome["node"], max(scores.values())
         is_shared = any(deciding.families_on(name) > 1 for name in scores)
-        if is_shared and outcome["scores"] != texts(scores):
+        if is_shared and recorded != texts(scores):
             raise KnownDifferenceError("several families on a node")
-        self.expect("scores", outcome["scores"], texts(scores))
+        self.expect("scores", recorded, texts(scores))
         self.expect("node", node, node if scores.get(node) == best else sorted(scores))
 
     def annotations(self, ours: Mapping[str, str], pod: Pod, recorded: Json) -> None:
         """Compare the annotations of a placed pod."""
         is_padded = True
-        for key in sorted(self.text_keys() & ours.keys()):
+        for key in sorted(filter(is_allocation, ours)):
             theirs, text = self._ordered(recorded.get(key, "")), self._ordered(ours[key])
             if theirs == text:
                 continue
@@ -128,15 +125,11 @@ class Comparison:
             self.report.skipped["padding"] += 1
             self.state.unpadded.add(pod.uid)
             return
-        self._documents(ours, recorded)
-
-    def _documents(self, ours: Mapping[str, str], recorded: Json) -> None:
-        written = ours.keys() if self.has_others else ours.keys() | recorded.keys()
-        for key in sorted(frozenset(k for kind in self.kinds for k in kind.documents) & written):
-            documents = [json.loads(each.get(key, "[]")) or [] for each in (recorded, ours)]
-            if self.is_any_order:
-                documents = [sorted(each, key=json.dumps) for each in documents]
-            self.expect(key, *documents)
+        forms = (
+            comparable(each, self.kinds, is_any_order=self.is_any_order)
+            for each in (recorded, ours)
+        )
+        self.expect("annotations", *forms)
 
     def _ordered(self, text: str) -> str:
         """Sort each container's devices if their order was random."""
@@ -157,7 +150,7 @@ class Comparison:
     def usage(self, recorded: Json) -> None:
         """Compare the use of every card."""
         self.state.ledger.check()
-        expected, ours = self._known_cards(recorded), usage_of(self.state.ledger)
+        expected, ours = without_profiles(recorded), usage_of(self.state.ledger)
         if expected != ours and not self.state.reads_short:
             self.state.reread(reads_short=True)
             if usage_of(self.state.ledger) == expected:
@@ -172,34 +165,12 @@ class Comparison:
 
     def is_state(self, recorded: Json) -> bool:
         """Return whether usage matches, falling back to HAMi's reading of unpadded lists."""
-        expected = self._known_cards(recorded["usage"])
+        expected = without_profiles(recorded["usage"])
         if usage_of(self.state.ledger) != expected:
             self.state.reread(reads_short=True)
         used = self.state.limits.recorded_form(self.state.ledger.quotas)
         is_charged = used == self.state.limits.known(recorded["quota"])
         return is_charged and usage_of(self.state.ledger) == expected
-
-    def _known_cards(self, recorded: Json) -> dict[str, dict[str, Any]]:
-        """Return the recorded use of the cards that we know, nodes without any left out."""
-        usage = without_profiles(recorded)
-        if not self.state.foreign:
-            return usage
-        known = {
-            name: {
-                card: use
-                for card, use in cards.items()
-                if any(
-                    card in {device.id for device in inventory.devices}
-                    for inventory in self.state.registered.get(name, {}).values()
-                )
-            }
-            for name, cards in usage.items()
-        }
-        return {name: cards for name, cards in known.items() if cards}
-
-    def text_keys(self) -> frozenset[str]:
-        """Return the keys of per-container allocation annotations."""
-        return frozenset(key for kind in self.kinds for key in kind.texts)
 
 
 def _amounts(changed: Mapping[str, str] | None, kept: Resources) -> dict[str, int]:

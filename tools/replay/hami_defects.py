@@ -6,6 +6,9 @@ from collections.abc import Callable
 from tools.replay.hami_families import Json
 from tools.replay.hami_report import ScenarioReport
 
+STABLE_MAX = 12
+"""HAMi's sort is stable up to this many devices; ours always is."""
+
 
 def allowing_defects(
     replay: Callable[..., ScenarioReport], scenario: Json, config: str
@@ -26,6 +29,14 @@ def allowing_defects(
         strict.equal -= 1
         strict.skipped[defect] += 1
     return strict
+
+
+def hardware_difference(scenario: Json) -> str:
+    """Return the known difference that applies to placements on the scenario's nodes, if any."""
+    nodes = scenario.get("registered", {}).get("devices", {}).values()
+    if any(len(node.get(word, ())) > 8 for node in nodes for word in ("kunlun", "XPU")):  # noqa: PLR2004
+        return "Kunlunxin boards"
+    return "stable sort" if scenario["maxDevicesPerNode"] > STABLE_MAX else ""
 
 
 def _defect(scenario: Json, config: str) -> str:

@@ -1,18 +1,16 @@
-"""Per-family replay settings: configuration, annotations and webhook denials."""
+"""Per-family replay settings: configuration and registration."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import cache
-from typing import Any, Final, Protocol
+from typing import Any
 
 import msgspec
 import yaml
 
 from springtide.engine.devices.family import DeviceFamily
-from springtide.engine.devices.standard import StandardFamily
-from springtide.vendors import ascend, hygon, nvidia
-from springtide.vendors.ascend.family import PARTITIONS, SOFT_SPLIT
-from springtide.vendors.nvidia import codec as nvidia_codec
+from springtide.state.registry import PlacementPolicies, build_families
+from springtide.vendors.ascend.family import SOFT_SPLIT
 from springtide.wire.hami import keys
 
 Json = Mapping[str, Any]
@@ -24,109 +22,55 @@ class RecordedFamily(msgspec.Struct, frozen=True, kw_only=True):
     - `registers`: registration annotation and count resource by HAMi device type, in HAMi's order.
     - `handshakes`: the plugin's handshake annotations.
     - `is_reread_on_report`: whether a handshake makes HAMi read the node again.
-    - `texts`, `documents`: per-container and JSON allocation annotations.
     - `at_once`: the node annotation that takes effect immediately.
-    - `has_mode`: whether the registered mode is preserved.
-    - `groups_by_chance`: whether HAMi breaks ties between device groups randomly.
     """
 
     family: DeviceFamily
     registers: Mapping[str, tuple[str, str]]
     handshakes: tuple[str, ...]
     is_reread_on_report: bool
-    is_own_denial: Callable[[str], bool]
-    texts: frozenset[str]
-    documents: frozenset[str]
     at_once: str
-    has_mode: bool
-    groups_by_chance: bool
-
-
-class FamilyFactory(Protocol):
-    """Builds a family from HAMi's configuration and flags."""
-
-    def __call__(self, config: str, flags: Json, /, *, is_strict: bool) -> RecordedFamily: ...
 
 
 def recorded_families(
-    vendor: str, config: str, flags: Json, *, is_strict: bool = False
+    config: str, flags: Json, *, is_strict: bool = False
 ) -> tuple[RecordedFamily, ...]:
-    """Return the families for the vendor prefix of a scenario ID."""
-    makers = [_KINDS[vendor]] if vendor in _KINDS else (_nvidia, _ascend)
-    return tuple(make(config, flags, is_strict=is_strict) for make in makers)
-
-
-def _nvidia(config: str, flags: Json, *, is_strict: bool) -> RecordedFamily:
-    read = nvidia.config_from(_document(config))
-    register = (nvidia_codec.REGISTER, read.count_name)
-    return RecordedFamily(
-        family=nvidia.Nvidia(read, **_policies(flags), is_strict=is_strict),
-        registers={nvidia.FAMILY.name: register},
-        handshakes=("hami.io/node-handshake",),
-        is_reread_on_report=False,
-        is_own_denial=lambda message: message.startswith("invalid"),
-        texts=frozenset({nvidia_codec.ALLOCATED, nvidia_codec.TO_ALLOCATE}),
-        documents=frozenset({nvidia_codec.MIG_ALLOCATIONS}),
-        at_once=keys.DEVICE_CORDON,
-        has_mode=True,
-        groups_by_chance=False,
+    """Return all families of the registry, with a scenario's configuration and flags."""
+    switches = {"vnpus": "enableAscend", "iluvatars": "enableIluvatar"}
+    disabled = tuple(key for key, flag in switches.items() if not flags.get(flag, True))
+    policies = PlacementPolicies(
+        node=flags.get("nodeSchedulerPolicy", "binpack"),
+        device=flags.get("gpuSchedulerPolicy", "spread"),
+        is_strict=is_strict,
     )
+    return _families(config, disabled, policies)
 
 
-_ASCEND_DENIALS: Final = (
-    " device request must be 1 or 2*n",
-    " is only supported in hami-core",
-    "vNPU not supported for multiple devices",
-    " is invalid",
-)
+def has_random_groups(scenario: Json) -> bool:
+    """Return whether HAMi breaks ties between groups of devices randomly in this scenario."""
+    return scenario["id"].startswith(("ascend", "metax-sgpu", "vastai", "mixed"))
 
 
-def _ascend(config: str, flags: Json, *, is_strict: bool) -> RecordedFamily:
-    read = ascend.config_from(_document(config))
-    if not flags.get("enableAscend", True):
-        read = ascend.AscendConfig()
-    return msgspec.structs.replace(
-        _standard(ascend.Ascend(read, **_policies(flags), is_strict=is_strict)),
-        is_own_denial=lambda message: any(part in message for part in _ASCEND_DENIALS),
-        documents=frozenset(PARTITIONS.format(word=chip.word) for chip in read.chips),
-        at_once=SOFT_SPLIT,
-        has_mode=False,
-        groups_by_chance=True,
-    )
+@cache
+def _families(
+    config: str, disabled: tuple[str, ...], policies: PlacementPolicies
+) -> tuple[RecordedFamily, ...]:
+    document = _document(config) | dict.fromkeys(disabled)
+    return tuple(map(_describe, build_families(document, policies).values()))
 
 
-def _dcu(config: str, flags: Json, *, is_strict: bool) -> RecordedFamily:
-    document = _document(config)
-    return _standard(hygon.HygonDcu.from_config(document, **_policies(flags), is_strict=is_strict))
-
-
-def _standard(family: StandardFamily) -> RecordedFamily:
+def _describe(family: DeviceFamily) -> RecordedFamily:
     registrations = family.registrations()
     return RecordedFamily(
         family=family,
-        registers={each.word: (each.annotations[0], each.count) for each in registrations},
+        registers={each.word: (each.source, each.count) for each in registrations},
         handshakes=tuple(each.handshake for each in registrations),
-        is_reread_on_report=True,
-        is_own_denial=lambda _message: False,
-        texts=frozenset(key for each in registrations for key in family.codec.keys(each.word)),
-        documents=frozenset(),
-        at_once="",
-        has_mode=True,
-        groups_by_chance=False,
+        is_reread_on_report=family.name != "NVIDIA",
+        at_once={"NVIDIA": keys.DEVICE_CORDON, "Ascend": SOFT_SPLIT}.get(family.name, ""),
     )
-
-
-def _policies(flags: Json) -> dict[str, str]:
-    return {
-        "node_policy": flags.get("nodeSchedulerPolicy", "binpack"),
-        "device_policy": flags.get("gpuSchedulerPolicy", "spread"),
-    }
 
 
 @cache
 def _document(text: str) -> dict[str, object]:
     document: dict[str, object] = json.loads(json.dumps(yaml.safe_load(text)))
     return document
-
-
-_KINDS: Final[Mapping[str, FamilyFactory]] = {"nvidia": _nvidia, "ascend": _ascend, "dcu": _dcu}

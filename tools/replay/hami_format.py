@@ -1,6 +1,7 @@
 """Converts inventories, usage and scores to the format of the HAMi recordings."""
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -23,15 +24,59 @@ def fingerprint(node: Json, kind: RecordedFamily) -> object:
     """Return what makes HAMi read a node's registration again."""
     annotations = node["metadata"].get("annotations", {})
     allocatable = node["status"].get("allocatable", {})
+    if not any(kind.handshakes):
+        keys = [key for each in kind.family.registrations() for key in each.annotations]
+        return [annotations.get(key) for key in keys]
     return [(annotations.get(key), allocatable.get(name)) for key, name in kind.registers.values()]
 
 
-def recorded_form(inventory: Inventory, *, has_mode: bool) -> list[dict[str, Any]]:
+def recorded_form(inventory: Inventory) -> list[dict[str, Any]]:
     """Return an inventory as the recording writes it; a mode that we derive is not in it."""
+    is_ascend = inventory.family == "Ascend"
+    derived = {"mode": ""} if is_ascend else {"network": None}
+    return [_recorded_device(structs.replace(device, **derived)) for device in inventory.devices]
+
+
+def recorded_devices(held: Json, kind: RecordedFamily) -> list[dict[str, Any]]:
+    """Return a family's recorded devices. Custom info other than Ascend's shows in placements only."""
+    ignored = "" if kind.family.name == "Ascend" else "custominfo"
     return [
-        _recorded_device(device if has_mode else structs.replace(device, mode=""))
-        for device in inventory.devices
+        {key: value for key, value in device.items() if key != ignored}
+        for word in kind.registers
+        for device in held.get(word, ())
     ]
+
+
+def is_allocation(key: str) -> bool:
+    """Return whether an annotation lists devices per container in HAMi's common format."""
+    return key.startswith("hami.io/") and key.endswith(("-allocated", "-to-allocate"))
+
+
+def comparable(
+    annotations: Mapping[str, str | None], kinds: Sequence[RecordedFamily], *, is_any_order: bool
+) -> dict[str, object]:
+    """Mask times, parse JSON, and drop padding along with the families that have only padding."""
+    forms = {key: _comparable(key, text, is_any_order) for key, text in annotations.items() if text}
+    for kind in kinds:
+        own = kind.family.written_annotations() & forms.keys()
+        if not any(forms[key] for key in own if is_allocation(key)):
+            forms |= dict.fromkeys(own)
+    return {key: form for key, form in forms.items() if form}
+
+
+def _comparable(key: str, text: str, is_any_order: bool) -> object:  # noqa: FBT001
+    if key.lower().endswith("time"):
+        return "<time>"
+    if is_allocation(key):
+        bare = unpadded(text)
+        return sorted(re.split("[:;]", bare)) if is_any_order and bare else bare
+    if not text.startswith(("[", "{", "null")):
+        return text
+    return _sorted(json.loads(text)) if is_any_order else json.loads(text)
+
+
+def _sorted(value: object) -> object:
+    return sorted(map(_sorted, value), key=json.dumps) if isinstance(value, list) else value
 
 
 def _recorded_device(device: Device) -> dict[str, Any]:

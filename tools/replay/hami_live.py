@@ -1,21 +1,24 @@
 """Replays recorded HAMi decisions through the extender's scheduler.
 
 Covers admission, filter, bind, informer events and quotas, with a fake API server and the
-recording's frozen clock. A scenario is compared up to its first `KnownDifference`.
+recording's frozen clock. After a `KnownDifference`, HAMi's result is adopted, and the replay
+continues if devices, usage and quotas are equal again.
 """
 
 import json
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from datetime import UTC, datetime
 from functools import partial
+from itertools import product
 from typing import Any, Final
 
 import msgspec
 from msgspec import structs
 
-from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE_LOCK
+from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE
 from springtide.base.quantity import parse
 from springtide.engine.extender import (
     AdmissionDecision,
@@ -44,13 +47,14 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pods import to_pod
-from tools.replay.hami_defects import allowing_defects
-from tools.replay.hami_families import Json, recorded_families
+from tools.replay.hami_defects import allowing_defects, hardware_difference
+from tools.replay.hami_families import Json, has_random_groups, recorded_families
 from tools.replay.hami_format import (
+    comparable,
     nano,
+    recorded_devices,
     recorded_form,
     schema_pod,
-    unpadded,
     usage_of,
     without_profiles,
 )
@@ -62,9 +66,7 @@ from tools.replay.hami_report import (
     ScenarioReport,
 )
 
-STABLE_MAX: Final = 12
 NOW_S: Final = datetime(2026, 11, 30, tzinfo=UTC).timestamp()
-TIMES: Final = frozenset({"hami.io/vgpu-time", "predicate-time", BIND_TIME})
 
 DIFFERENCES: Final = (
     KnownDifference("crash", "HAMi crashes; we answer."),
@@ -122,9 +124,6 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
     if registered.get("result") == "panic":
         report.skipped["crash"] += 1
         return report
-    if scenario["id"].startswith("mixed-"):
-        report.skipped["several families"] += 1
-        return report
     world = SchedulerReplay(scenario, configs, is_strict=is_strict)
     for index, step in enumerate(scenario["steps"]):
         if step["do"] == "simulate":
@@ -137,6 +136,8 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
             found = [str(fault)]
         except KnownDifferenceError as rule:
             report.skipped[str(rule)] += 1
+            if world.adopt(step):
+                continue
             report.skipped["after a skip"] += left
             return report
         if found:
@@ -155,11 +156,8 @@ class SchedulerReplay:
     ) -> None:
         flags = scenario["flags"]
         self.scenario = scenario
-        vendor = scenario["id"].partition("-")[0]
-        (self.kind,) = recorded_families(
-            vendor, configs[scenario["config"]], flags, is_strict=is_strict
-        )
-        self.family = self.kind.family
+        self.kinds = recorded_families(configs[scenario["config"]], flags, is_strict=is_strict)
+        self.families = {kind.family.name: kind.family for kind in self.kinds}
         self.parts = DecodeCache()
         self.nodes: dict[str, dict[str, Any]] = {}
         self.versions: Counter[str] = Counter()
@@ -167,10 +165,10 @@ class SchedulerReplay:
         self.events: list[str] = []
         self.answers: dict[str, str] = {}
         self.written: dict[str, str | None] = {}
-        self.limits = QuotaLimits([self.family])
+        self.limits = QuotaLimits(self.families.values())
         self.has_cordoned = self.is_any_order = False
         self.live = DeviceScheduler(
-            {self.family.name: self.family},
+            self.families,
             DeviceSchedulerSettings(
                 scheduler_name=flags.get("schedulerName", "hami-scheduler"),
                 forces_default_scheduler=flags.get("forceOverwriteDefaultScheduler", True),
@@ -187,10 +185,10 @@ class SchedulerReplay:
     def perform(self, step: Json) -> list[str]:
         """Run a step and return its differences."""
         self.events.clear()
-        self.has_cordoned |= self.kind.at_once in step.get("annotations", {})
+        self.has_cordoned |= any(kind.at_once in step.get("annotations", {}) for kind in self.kinds)
         self.written = {}
         outcomes = [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
-        self.is_any_order = self.kind.groups_by_chance and len(outcomes) > 1
+        self.is_any_order = has_random_groups(self.scenario) and len(outcomes) > 1
         if any(each["result"] == "panic" for each in outcomes):
             raise KnownDifferenceError("crash")
         done = self._done(step)
@@ -199,6 +197,30 @@ class SchedulerReplay:
         if differences:
             self._excuse(step, done, outcomes[0])
         return differences
+
+    def adopt(self, step: Json) -> bool:
+        """Adopt HAMi's result of a filter call, and return whether the states are equal again."""
+        outcome = _first(step)
+        if step["do"] not in {"schedule", "retry"} or "usage" not in outcome:
+            return False
+        pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._as_admitted(step)
+        if pod is None:
+            return False
+        self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
+        kept = {key: text for key, text in pod.annotations.items() if key != NODE}
+        self._see(structs.replace(pod, annotations=kept | outcome.get("annotations", {})))
+        if outcome["result"] == "placed" and step.get("bind", True):
+            self._run(pod, outcome["node"])
+        return all(recorded == ours for _, recorded, ours in self._of_state(outcome))
+
+    def _as_admitted(self, step: Json) -> Pod:
+        raw, changes = deepcopy(step["pod"]), _first(step).get("webhook", {})
+        raw["metadata"].setdefault("annotations", {}).update(changes.get("annotations", {}))
+        for each in (*raw["spec"].get("initContainers", ()), *raw["spec"].get("containers", ())):
+            each.setdefault("resources", {}).update(
+                changes.get("containers", {}).get(each["name"], {})
+            )
+        return to_pod(schema_pod(raw), self.parts)
 
     # Steps
 
@@ -245,7 +267,11 @@ class SchedulerReplay:
             self._compare_webhook(pod, raw, admitted, recorded)
             if not admitted.is_allowed:
                 return admitted
-            pod = structs.replace(pod, spec=admitted.spec or pod.spec)
+            pod = structs.replace(
+                pod,
+                spec=admitted.spec or pod.spec,
+                annotations={**pod.annotations, **dict(admitted.annotations)},
+            )
         self._see(pod)
         return self._filter(pod, step)
 
@@ -275,6 +301,8 @@ class SchedulerReplay:
             raise _MismatchError(f"schedulerName: recorded {recorded}, ours {ours}")
         if recorded.get("runtimeClassName", "") != ours.runtime_class:
             raise _MismatchError(f"runtimeClassName: recorded {recorded}, ours {ours}")
+        if recorded.get("annotations", {}) != dict(ours.annotations):
+            raise _MismatchError(f"annotations: recorded {recorded}, ours {ours}")
         spec = ours.spec or pod.spec
         for container in (*spec.init_containers, *spec.containers):
             changed = recorded.get("containers", {}).get(container.name, {})
@@ -455,14 +483,19 @@ class SchedulerReplay:
             case _:
                 pass
         if outcome["result"] not in {"denied", "absent"}:
-            pairs.append(("usage", without_profiles(outcome["usage"]), self._usage()))
-            quota = self.limits.recorded_form(self.live.ledger.quotas)
-            pairs.append(("quota", _nonempty_quotas(outcome["quota"]), _nonempty_quotas(quota)))
+            pairs += self._of_state(outcome)
         if "devices" in outcome:
             pairs += self._of_devices(outcome["devices"])
         if "events" in outcome:
             pairs.append(("events", outcome["events"], sorted(self.events)))
         return [f"{what}: recorded {a!r}, ours {b!r}" for what, a, b in pairs if a != b]
+
+    def _of_state(self, outcome: Json) -> list[tuple[str, object, object]]:
+        quota = self.limits.recorded_form(self.live.ledger.quotas)
+        return [
+            ("usage", without_profiles(outcome["usage"]), self._usage()),
+            ("quota", _nonempty_quotas(outcome["quota"]), _nonempty_quotas(quota)),
+        ]
 
     def _of_filter(self, done: Any, outcome: Json) -> list[tuple[str, object, object]]:
         pairs: list[tuple[str, object, object]] = [("result", outcome["result"], _result(done))]
@@ -479,34 +512,17 @@ class SchedulerReplay:
         return pairs
 
     def _forms(self, annotations: Mapping[str, str]) -> dict[str, object]:
-        """Normalize annotations and drop those that list no device."""
-        forms = {key: self._form(key, text) for key, text in annotations.items()}
-        return {key: form for key, form in forms.items() if form}
-
-    def _form(self, key: str, text: str) -> object:
-        """Normalize an annotation: mask times, parse JSON, drop padding and sort random orders."""
-        if key in TIMES:
-            return "<time>"
-        if key in self.kind.documents:
-            document = json.loads(text) or []
-            return sorted(document, key=json.dumps) if self.is_any_order else document
-        if key not in self.kind.texts:
-            return text
-        bare = unpadded(text)
-        return sorted(re.split("[:;]", bare)) if self.is_any_order and bare else bare
+        return comparable(annotations, self.kinds, is_any_order=self.is_any_order)
 
     def _of_bind(self, done: Any, step: Json, outcome: Json) -> list[tuple[str, object, object]]:
         locks = {
-            name: {NODE_LOCK: _masked(annotations[NODE_LOCK])}
+            name: held
             for name, node in self.nodes.items()
-            if NODE_LOCK in (annotations := node["metadata"].get("annotations", {}))
+            if (held := _locks(node["metadata"].get("annotations", {})))
         }
-        recorded = {
-            name: {key: _masked(text) for key, text in each.items()}
-            for name, each in outcome["locks"].items()
-        }
+        recorded = {name: _locks(each) for name, each in outcome["locks"].items()}
         del step
-        annotations = {key: self._form(key, text) for key, text in self.written.items() if text}
+        annotations = self._forms(self.written)
         return [
             ("error", outcome.get("error", ""), done),
             ("locks", recorded, locks),
@@ -515,22 +531,16 @@ class SchedulerReplay:
 
     def _of_devices(self, devices: Json) -> list[tuple[str, object, object]]:
         found: list[tuple[str, object, object]] = []
-        for name in self.nodes:
-            inventory = self._inventory(name)
-            recorded = [
-                device
-                for word in self.kind.registers
-                for device in devices.get(name, {}).get(word, ())
-            ]
-            ours = (
-                [] if inventory is None else recorded_form(inventory, has_mode=self.kind.has_mode)
-            )
+        for name, kind in product(self.nodes, self.kinds):
+            inventory = self._inventories(name).get(kind.family.name)
+            recorded = recorded_devices(devices.get(name, {}), kind)
+            ours = [] if inventory is None else recorded_form(inventory)
             found.append((f"devices of {name}", recorded, ours))
         return found
 
-    def _inventory(self, name: str) -> Any:
+    def _inventories(self, name: str) -> Any:
         row = self.live.ledger.rows.get(name)
-        return None if row is None else self.live.ledger.inventories_at(row).get(self.family.name)
+        return {} if row is None else self.live.ledger.inventories_at(row)
 
     def _usage(self) -> dict[str, Any]:
         self.live.ledger.check()
@@ -540,9 +550,7 @@ class SchedulerReplay:
 
     def _excuse(self, step: Json, done: Any, outcome: Json) -> None:
         """Raise the known difference that applies to the step, if any."""
-        if self.scenario["maxDevicesPerNode"] > STABLE_MAX:
-            raise KnownDifferenceError("stable sort")
-        rule = self._rule(step, done, outcome)
+        rule = hardware_difference(self.scenario) or self._rule(step, done, outcome)
         if rule:
             raise KnownDifferenceError(rule)
 
@@ -565,23 +573,23 @@ class SchedulerReplay:
 
     def _lock_rule(self, step: Json) -> str:
         pod = self.pods.get(step["pod"])
-        if pod is None or self.family.ask(pod) is None:
+        if pod is None or not self.live.class_of(pod).asks:
             return ""
         apps = structs.replace(pod.spec, init_containers=())
-        return "init lock" if self.family.ask(structs.replace(pod, spec=apps)) is None else ""
+        return "init lock" if not self.live.class_of(structs.replace(pod, spec=apps)).asks else ""
 
     def _registration_rule(self, devices: Json) -> str:
         """Return the known difference that explains a node's inventory."""
-        for name, node in self.nodes.items():
+        for (name, node), kind in product(self.nodes.items(), self.kinds):
             allocatable = node["status"].get("allocatable", {})
-            counts = {allocatable.get(count, "0") for _, count in self.kind.registers.values()}
-            if counts != {"0"}:
-                continue
-            inventory = self._inventory(name)
-            if inventory is None and name in devices:
-                return "flapping"
-            if inventory is not None and name in devices:
-                return "registration at once"
+            counts = {allocatable.get(count, "0") for _, count in kind.registers.values()}
+            if (
+                counts == {"0"}
+                and any(kind.handshakes)
+                and recorded_devices(devices.get(name, {}), kind)
+            ):
+                is_kept = kind.family.name in self._inventories(name)
+                return "registration at once" if is_kept else "flapping"
         return self._pod_rule()
 
     def _pod_rule(self) -> str:
@@ -673,6 +681,10 @@ def _moment(text: str | None) -> str | None:
         return text
     moment = datetime.fromtimestamp(NOW_S - 60 * int(found[1] or 0), UTC)
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ") + text[found.end() :]
+
+
+def _locks(annotations: Json) -> dict[str, str]:
+    return {key: _masked(text) for key, text in annotations.items() if key.endswith(".lock")}
 
 
 def _masked(lock: str) -> str:

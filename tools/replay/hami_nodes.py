@@ -17,7 +17,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
 from tools.replay.hami_families import Json, RecordedFamily
-from tools.replay.hami_format import fingerprint, recorded_form
+from tools.replay.hami_format import fingerprint, recorded_devices, recorded_form
 from tools.replay.hami_report import ScenarioReport
 from tools.replay.hami_state import State
 
@@ -112,25 +112,24 @@ class Nodes:
 
     def register(self, devices: Json, *, refreshed: set[str]) -> None:
         """Take over which nodes HAMi holds, and check that we read the same of them."""
-        ours = {word for kind in self._kinds for word in kind.registers}
-        self._state.foreign = {name for name, held in devices.items() if not held.keys() <= ours}
         for name in self.raw:
+            node = self.read(self.raw[name])
             for kind in self._kinds:
-                self._register(name, kind, devices.get(name, {}), is_refreshed=name in refreshed)
+                self._register(node, kind, devices.get(name, {}), is_refreshed=name in refreshed)
         self._state.sync_nodes()
 
-    def _register(self, name: str, kind: RecordedFamily, held: Json, *, is_refreshed: bool) -> None:
-        node = self.raw[name]
-        missing = _read(
-            kind, self.read(node), [word for word in kind.registers if word not in held]
-        )
+    def _register(
+        self, node: Node, kind: RecordedFamily, held: Json, *, is_refreshed: bool
+    ) -> None:
+        name = node.name
+        missing = _read(kind, node, [word for word in kind.registers if word not in held])
         if isinstance(missing, Inventory) and not self._is_live_matter(name, kind):
-            self._expect(f"registration of {name}", None, _form(missing, kind))
+            self._expect(f"registration of {name}", None, recorded_form(missing))
         words = [word for word in kind.registers if word in held]
         registered = self._state.registered.setdefault(name, {})
         if words:
-            recorded = [device for word in words for device in held[word]]
-            read = _read(kind, self.read(node), words)
+            recorded = recorded_devices(held, kind)
+            read = _read(kind, node, words)
             self._take(name, kind, (recorded, read), is_refreshed=is_refreshed)
         else:
             registered.pop(kind.family.name, None)
@@ -148,15 +147,15 @@ class Nodes:
         """Take what HAMi has read and what we read; ours stands if they are the same."""
         recorded, read = answers
         known = self._state.registered[name].get(kind.family.name)
-        is_known = known is not None and _form(known, kind) == recorded
+        is_known = known is not None and recorded_form(known) == recorded
         if is_known and not is_refreshed:
             return
-        if isinstance(read, Inventory) and _form(read, kind) == recorded:
+        if isinstance(read, Inventory) and recorded_form(read) == recorded:
             self._state.registered[name][kind.family.name] = read
         elif is_known:
             self._report.skipped["register loop"] += 1
         else:
-            ours = _form(read, kind) if isinstance(read, Inventory) else read
+            ours = recorded_form(read) if isinstance(read, Inventory) else read
             self._expect(f"registration of {name}", recorded, ours)
 
     def _is_live_matter(self, name: str, kind: RecordedFamily) -> bool:
@@ -176,12 +175,10 @@ class Nodes:
 
 def _read(kind: RecordedFamily, node: Node, words: Sequence[str]) -> Inventory | Rejection | None:
     """Return what the node registers under these words."""
+    if not words:
+        return None
     others = {key for word, (key, _) in kind.registers.items() if word not in words}
     notes: Mapping[str, str] = {
         key: value for key, value in node.annotations.items() if key not in others
     }
     return kind.family.inventory(structs.replace(node, annotations=notes))
-
-
-def _form(inventory: Inventory, kind: RecordedFamily) -> list[dict[str, Any]]:
-    return recorded_form(inventory, has_mode=kind.has_mode)

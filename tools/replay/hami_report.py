@@ -41,7 +41,6 @@ DIFFERENCES: Final = (
     ),
     KnownDifference("terminating", "A pod that is being deleted holds its cards until it is gone."),
     KnownDifference("init ended", "Ended init containers cost nothing, after a restart either."),
-    KnownDifference("other families", "Pods and nodes of families that are not built yet."),
     KnownDifference("several families on a node", "Each family scores its own devices."),
     KnownDifference(
         "registered by others", "A node registers family by family; HAMi says too few."

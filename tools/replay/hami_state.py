@@ -25,7 +25,7 @@ NOW_S: Final = 0.0
 class State:
     """Feeds a scenario's pods, nodes and quotas to the product.
 
-    `foreign` are the nodes with devices of unsupported families. `unpadded` are the pods whose
+    `unpadded` are the pods whose
     allocation HAMi wrote without entries for containers that have no devices. With `reads_short`,
     those pods hold what HAMi reads back from such a list.
     """
@@ -39,7 +39,6 @@ class State:
         if is_strict:
             self.tables = ClassTables(self.ledger, self.tables.framework, families, is_strict=True)
         self.registered: dict[str, dict[str, Inventory]] = {}
-        self.foreign: set[str] = set()
         self.unpadded: set[str] = set()
         self.reads_short = False
         self.limits = QuotaLimits(families.values())

@@ -11,6 +11,9 @@ Otherwise garbage collection would take a quarter of the decision time.
 import msgspec
 from msgspec.structs import replace
 
+Attributes = tuple[tuple[str, str], ...]
+"""Vendor-specific properties of a device, sorted by name."""
+
 
 class MigPlacement(msgspec.Struct, frozen=True, order=True, omit_defaults=True, gc=False):
     """The first slice and the slice count of a MIG instance.
@@ -64,6 +67,13 @@ class Device(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     mig_profiles: tuple[MigProfile, ...] = ()
     links: tuple[tuple[str, int], ...] = ()
     network: int | None = None
+    attributes: Attributes = ()
+    status: Attributes = ()
+    """Reported values that change with the node's pods, which new nodes do not inherit."""
+
+    def attribute(self, name: str) -> str:
+        """Return the value of an attribute, or an empty string."""
+        return dict(self.attributes).get(name, "")
 
 
 class Inventory(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
@@ -89,7 +99,8 @@ class DeviceShare(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The part of one device that one pod holds.
 
     `is_opaque` marks a MIG instance without a readable reservation. Its geometry is unknown, so the
-    device is treated as unhealthy while the share is held.
+    device is treated as unhealthy while the share is held. `tenant` is the pod's class, in families
+    that restrict which pods share a device.
     """
 
     position: int
@@ -98,6 +109,7 @@ class DeviceShare(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     cores: int = 0
     occupied: tuple[MigPlacement, ...] = ()
     is_opaque: bool = False
+    tenant: str = ""
 
 
 class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -108,6 +120,7 @@ class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     cores: int = 0
     occupied: tuple[MigPlacement, ...] = ()
     opaque: int = 0
+    tenants: tuple[str, ...] = ()
 
     def plus(self, share: DeviceShare) -> "DeviceUsage":
         return DeviceUsage(
@@ -116,6 +129,7 @@ class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
             cores=self.cores + share.cores,
             occupied=tuple(sorted(self.occupied + share.occupied)),
             opaque=self.opaque + share.is_opaque,
+            tenants=tuple(sorted((*self.tenants, share.tenant))) if share.tenant else self.tenants,
         )
 
 
@@ -159,6 +173,8 @@ class DeviceGrant(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     cores: int
     profile: str = ""
     mig_placement: MigPlacement | None = None
+    attributes: Attributes = ()
+    """Values for the vendor's own annotations. Decoding does not restore them."""
 
 
 class Allocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -173,3 +189,7 @@ class Allocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     init_count: int = 0
     unclaimed: tuple[tuple[str, MigPlacement], ...] = ()
     sidecars: tuple[int, ...] = ()
+    tenant: str = ""
+    node: str = ""
+    container_names: tuple[str, ...] = ()
+    """Like `node`, set only for encoding, because some device plugins read these names."""

@@ -6,6 +6,7 @@ The arrays have spare rows at the end. Only the owning ledger may write to them.
 from collections.abc import Sequence
 
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.model.columns import Bool, Float32, Int32, Int64, Interner, grow_array
 from springtide.model.device import (
@@ -54,6 +55,8 @@ class DeviceColumns:
         self.healthy: Bool = np.zeros((rows, 1), np.bool_)
         self.cordoned: Bool = np.zeros((rows, 1), np.bool_)
         self.occupied: dict[tuple[int, int], tuple[MigPlacement, ...]] = {}
+        self.tenants: dict[int, tuple[tuple[int, str], ...]] = {}
+        """Sorted (position, tenant) pairs, for the rows that have any."""
         self.closed: dict[int, dict[str, str]] = {}
         self._largest_mib = self._measured = 0
         self._kind_codes: dict[tuple[object, ...], int] = {}
@@ -131,6 +134,7 @@ class DeviceColumns:
             self.used_sums[:, row] = 0
             self.load[row] = 0
         self.closed.pop(row, None)
+        self.tenants.pop(row, None)
         devices = inventory.devices if inventory else ()
         self.inventory[row] = self.inventories.code(inventory) if inventory else -1
         self.kind[row] = self._kind_of(inventory) if inventory else -1
@@ -153,6 +157,8 @@ class DeviceColumns:
         self.kind[target] = self.kind[source]
         self.count[target] = self.count[source]
         self.repeats[target] = self.repeats[source]
+        if source in self.tenants:
+            self.tenants[target] = self.tenants[source]
         for position in range(self.width):
             placements = self.occupied.get((source, position))
             if placements:
@@ -197,6 +203,8 @@ class DeviceColumns:
                 used[3, row, position] += sign
             if share.occupied:
                 self._occupy((row, position), share.occupied, sign)
+            if share.tenant:
+                self._count_tenant(row, share, sign)
         self.load[row] = node_load_score(sums[:, row].tolist(), self._totals[self.kind[row]])
 
     def weigh(self, rows: Int64) -> None:
@@ -220,6 +228,14 @@ class DeviceColumns:
         for row, share in taken:
             if share.occupied:
                 self._occupy((row, share.position), share.occupied, 1)
+            if share.tenant:
+                self._count_tenant(row, share, 1)
+
+    def _count_tenant(self, row: int, share: DeviceShare, sign: int) -> None:
+        tenants = list(self.tenants.pop(row, ()))
+        (tenants.append if sign > 0 else tenants.remove)((share.position, share.tenant))
+        if tenants:
+            self.tenants[row] = tuple(sorted(tenants))
 
     def _occupy(self, cell: tuple[int, int], placements: Sequence[MigPlacement], sign: int) -> None:
         occupied = list(self.occupied.get(cell, ()))
@@ -254,6 +270,8 @@ class DeviceColumns:
                 slots, memory, cores, occupied, opaque, strict=True
             )
         ]
+        for position, tenant in self.tenants.get(row, ()):
+            uses[position] = replace(uses[position], tenants=(*uses[position].tenants, tenant))
         return DeviceView(inventory=inventory, uses=tuple(uses), kind=self.kinds[self.kind[row]])
 
 
@@ -262,6 +280,7 @@ def _key_without_id(device: Device) -> tuple[object, ...]:
     return (
         device.index, device.slots, device.memory_mib, device.cores, device.type, device.numa,
         device.mode, device.is_healthy, device.is_cordoned, device.mig_profiles, device.network,
+        device.attributes, device.status,
     )  # fmt: skip
 
 

@@ -420,4 +420,5 @@ def _check_devices(columns: DeviceColumns, fresh: DeviceColumns, count: int) -> 
     summed = columns.used[:3, :count].sum(axis=2)
     assert (columns.used_sums[:, :count] == summed).all(), f"{columns.family} sums have drifted"
     assert (columns.load[:count] == fresh.load[:count]).all(), f"{columns.family} load has drifted"
+    assert columns.tenants == fresh.tenants, f"{columns.family} tenants have drifted"
     assert columns.occupied == fresh.occupied, f"{columns.family} MIG placements have drifted"

@@ -28,7 +28,7 @@ class DeviceNodes:
         self.families = families
         self._profiles = found.profiles
         kinds = [(name, kind) for name, each in families.items() for kind in each.registrations()]
-        self._family_by_annotation = {kind.annotations[0]: name for name, kind in kinds}
+        self._family_by_source = {kind.source: name for name, kind in kinds}
         self.family_of = {kind.count: name for name, kind in kinds}
         self.hami_nodes: dict[str, set[str]] = {name: set() for name in families}
         self.plain_resources = {
@@ -97,8 +97,9 @@ class DeviceNodes:
 
     def _evidence(self, node: Node, profile_name: str = "") -> set[str]:
         """Return the families that the node registers or that its device profile describes."""
-        known = self._family_by_annotation
+        known = self._family_by_source
         families = {known[key] for key in node.annotations if key in known}
+        families.update(known[name] for name, _ in node.capacity if name in known)
         profile = profile_of(node, self._profiles, named=profile_name)
         if profile is not None:
             families.update(

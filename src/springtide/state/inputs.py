@@ -1,9 +1,14 @@
 """The device families and the report section that are derived from an input."""
 
+from springtide.base.annotations import NODE
 from springtide.base.errors import SpringtideError
 from springtide.engine.devices.config import DeviceConfigError
 from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.standard import StandardFamily
+from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.state import validation
+from springtide.state.device_models import HAMI_SCHEDULER
+from springtide.state.extenders.classification import classify_extenders
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.state.report import InputReport
 from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
@@ -16,11 +21,40 @@ class InvalidInputError(SpringtideError):
 def families_of(found: DecodedInput, policies: PlacementPolicies) -> dict[str, DeviceFamily]:
     """Build the device families from the input's configuration, or raise `InvalidInputError`."""
     try:
-        return build_families(found.device_config, policies)
+        families = build_families(found.device_config, policies)
     except DeviceConfigError as error:
         raise InvalidInputError(
             f"{found.sources.get(DEVICE_CONFIG, DEVICE_CONFIG)}: {error}"
         ) from error
+    if policies.device_model == "hami":
+        return families
+    hami_specs = {
+        pod.spec
+        for pod in (*found.pods, *found.manifests)
+        if pod.spec.scheduler_name == HAMI_SCHEDULER or NODE in pod.annotations
+    }
+    requested = {name for spec in hami_specs for name in resource_names(spec)}
+    return {
+        name: type(family)(())
+        if isinstance(family, StandardFamily) and _is_stock(family, found, requested)
+        else family
+        for name, family in families.items()
+    }
+
+
+def _is_stock(family: StandardFamily, found: DecodedInput, requested: set[str]) -> bool:
+    """Return whether a family's resources are ordinary extended resources in this cluster.
+
+    Nodes look the same with and without HAMi if it derives their devices from the capacity that a
+    stock device plugin advertises. Such a family applies only if something else points to HAMi.
+    """
+    if not family.has_stock_plugin or not any(each.capacity for each in family.registrations()):
+        return False
+    if found.device_config or any(family.name in dict(each.devices) for each in found.profiles):
+        return False
+    if classify_extenders(found.scheduler, {family.name: family}).own:
+        return False
+    return family.resource_names().isdisjoint(requested)
 
 
 def input_report(found: DecodedInput, notes: tuple[str, ...]) -> InputReport:

@@ -22,12 +22,12 @@ def close_stale_registrations(
     problems = []
     now_s = _newest_s(pods)
     for family in families.values():
+        if family.name not in ledger.devices:
+            continue
         kinds = family.registrations()
         for row, node in enumerate(ledger.nodes):
             stale = [
-                kind
-                for kind in kinds
-                if kind.annotations[0] in node.annotations and is_down(kind, node, now_s=now_s)
+                kind for kind in kinds if kind.is_on(node) and is_down(kind, node, now_s=now_s)
             ]
             if stale:
                 problems.append(_remove_devices(ledger, row, family, stale))
@@ -46,7 +46,7 @@ def _remove_devices(
     ledger: Ledger, row: int, family: DeviceFamily, stale: list[DeviceRegistration]
 ) -> InputProblem:
     node = ledger.nodes[row]
-    keys = {kind.annotations[0] for kind in stale}
+    keys = {kind.source for kind in stale}
     annotations = {key: value for key, value in node.annotations.items() if key not in keys}
     remaining = family.inventory(replace(node, annotations=annotations))
     cause = (

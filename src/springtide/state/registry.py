@@ -11,7 +11,21 @@ from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.placement.policy import PlacementPolicy, PolicyTable
 from springtide.model.device_model import DeviceModelOption
 from springtide.policies import fragmentation
-from springtide.vendors import ascend, hygon, nvidia
+from springtide.vendors import (
+    amd,
+    ascend,
+    biren,
+    cambricon,
+    enflame,
+    hygon,
+    iluvatar,
+    kunlunxin,
+    metax,
+    mthreads,
+    neuron,
+    nvidia,
+    vastai,
+)
 
 
 class PlacementPolicies(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,6 +52,23 @@ POLICIES: Final[Mapping[str, Callable[[Mapping[str, DeviceFamily]], PlacementPol
 DeviceConfig = Mapping[str, object]
 """HAMi's device configuration, decoded; empty where there is none."""
 
+STANDARD_FAMILIES: Final[tuple[type[StandardFamily], ...]] = (
+    cambricon.CambriconMlu,
+    hygon.HygonDcu,
+    enflame.EnflameGcu,
+    enflame.EnflameDrs,
+    mthreads.MooreThreadsGpu,
+    metax.MetaxGpu,
+    metax.MetaxSgpu,
+    kunlunxin.KunlunXpu,
+    kunlunxin.KunlunVirtualXpu,
+    neuron.AwsNeuron,
+    amd.AmdGpu,
+    vastai.VastaiVa,
+    biren.BirenGpu,
+    iluvatar.IluvatarGpu,
+)
+
 
 def _standard(
     family: type[StandardFamily], config: DeviceConfig, policies: PlacementPolicies
@@ -63,8 +94,19 @@ FAMILIES: Mapping[str, Callable[[DeviceConfig, PlacementPolicies], DeviceFamily]
         device_policy=policies.device,
         is_strict=policies.is_strict,
     ),
-    hygon.HygonDcu.name: partial(_standard, hygon.HygonDcu),
+    **{family.name: partial(_standard, family) for family in STANDARD_FAMILIES},
 }
+
+
+def default_device_config() -> dict[str, object]:
+    """Return a device configuration that is equivalent to having none."""
+    config: dict[str, object] = {}
+    for family in (ascend.Ascend, *STANDARD_FAMILIES):
+        own, shared = family.default_section(), config.get(family.section)
+        config[family.section] = (
+            own | shared if isinstance(own, dict) and isinstance(shared, dict) else own
+        )
+    return config
 
 
 def build_families(

@@ -55,7 +55,7 @@ class NodeWarnings:
         self._stock = live.stock
         self._log = log
         families = live.families.values()
-        self._supported = {each.annotations[0] for f in families for each in f.registrations()}
+        self._supported = {each.source for f in families for each in f.registrations()}
         self._logged: dict[str, set[tuple[str, str]]] = {}
 
     def node_seen(self, node: Node) -> None:

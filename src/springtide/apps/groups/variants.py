@@ -82,6 +82,7 @@ def _devices(node: Node, families: Mapping[str, DeviceFamily]) -> tuple[Hashable
         (
             *(each.type, each.memory_mib, each.cores, each.slots, each.mode, each.mig_profiles),
             each.network,
+            each.attributes,
             *sorted(score for _, score in each.links),
         )
         for family in families.values()

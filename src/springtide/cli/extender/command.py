@@ -7,6 +7,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from springtide.cli.extender.device_flags import RESOURCE_FLAGS, TOPOLOGY_FLAG
 from springtide.cli.output.verbosity import verbose_option
 
 ResultT = TypeVar("ResultT")
@@ -154,28 +155,23 @@ HAMI: Final = (
     _text("--leader-elect-resource-namespace", "The namespace of its lease.", metavar="NAME"),
     _text("--device-config-file", "HAMi's device configuration, as it is.", metavar="FILE"),
     _switch("--enable-ascend", "Schedule Ascend devices. Default: true, unlike in HAMi."),
+    _switch("--enable-iluvatar", "Schedule Iluvatar devices. Default: true, unlike in HAMi."),
+    _switch(TOPOLOGY_FLAG, "Prefer nodes on which exclusive MetaX sGPUs share a link zone."),
+    *(click.option(name, default=None, hidden=True) for name in RESOURCE_FLAGS),
     _switch("--legacy-metrics", "Also serve device metrics under their names before HAMi 2.9."),
     _text("--kube-timeout", "How long a request to the API server may take.", metavar="SECONDS"),
     _text("--kube-qps", UNLIMITED, metavar="NUMBER"),
     _text("--kube-burst", "Taken, and changes nothing, as --kube-qps.", metavar="NUMBER"),
 )
 IGNORED_FLAGS: Final = (
-    "--cambricon-mlu-name", "--cambricon-mlu-memory",
-    "--cambricon-mlu-cores", "--dcu-name", "--dcu-memory", "--dcu-cores", "--mthreads-name",
-    "--mthreads-memory", "--mthreads-cores", "--metax-name", "--metax-vcount", "--metax-vcore",
-    "--metax-vmemory", "--kunlun-name", "--kunlun-vcount", "--kunlun-vmemory",
     "--enflame-vgpu-name", "--enflame-vgpu-percentage", "--vmodule", "--log_backtrace_at",
-    "--log_dir", "--log_file", "--log_file_max_size", "--stderrthreshold",
-    "--default-mem", "--default-cores", "--default-gpu", "--iluvatar-name", "--iluvatar-memory",
-    "--iluvatar-cores", "--enflame-name", "--enflame-resource-percentage-name",
-    "--enflame-drs-gcu-resource-name", "--enflame-gcu-resource-name",
-    "--enflame-gcu-core-resource-name", "--enflame-gcu-memory-resource-name",
-    "--enflame-vgcu-resource-name", "--enflame-vgcu-legacy-resource-name",
+    "--log_dir", "--log_file", "--log_file_max_size", "--stderrthreshold", "--default-mem",
+    "--default-cores", "--default-gpu", "--iluvatar-name", "--iluvatar-memory", "--iluvatar-cores",
+    "--enflame-name", "--enflame-resource-percentage-name", "--enflame-vgcu-legacy-resource-name",
     "--enflame-vgcu-percentage-resource-name",
 )  # fmt: skip
 IGNORED_SWITCHES: Final = (
-    "--profiling", "--debug", "--enable-iluvatar",
-    "--sgpu-topology-aware", "--logtostderr", "--alsologtostderr", "--add_dir_header",
+    "--profiling", "--debug", "--logtostderr", "--alsologtostderr", "--add_dir_header",
     "--one_output", "--skip_headers", "--skip_log_headers",
 )  # fmt: skip
 

@@ -16,6 +16,7 @@ from springtide.apps.extender.setup import startup_warnings
 from springtide.apps.extender_access import RestrictedAccess
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.extender import simulation as simulation_server
+from springtide.cli.extender.device_flags import flag_sections
 from springtide.cli.serving import load_certificates, read_config_document, run_server
 from springtide.edge import files, kube
 from springtide.edge.json_log import Log
@@ -31,6 +32,7 @@ from springtide.edge.serving import ServerCertificates
 from springtide.engine.extender import DeviceScheduler
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.runtime.service import freeze_heap_after, open_listeners, shutdown_event
+from springtide.state.registry import default_device_config
 from springtide.wire.config.extender import (
     WHY_ACCOUNT,
     ExtenderDocument,
@@ -55,6 +57,7 @@ _FIELDS: Final = {
     "node_lock_retry_timeout": "node_lock_retry_timeout",
     "force_overwrite_default_scheduler": "force_overwrite_default_scheduler",
     "enable_ascend": "enable_ascend",
+    "enable_iluvatar": "enable_iluvatar",
     "legacy_metrics": "legacy_metrics",
     "device_config_file": "device_config_file",
 }
@@ -76,7 +79,7 @@ def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
     origin, document = _document(path, options)
     if document.simulation is not None:
         # Validate the section here even if a subprocess serves it.
-        config = _device_config(document, origin)
+        config = _device_config(document, origin, options)
         plan = simulation_server.prepare(document, origin=origin, config=config, options=options)
         if options.get("simulation_only"):
             simulation_server.serve(plan, parent=options.get("simulation_parent"))
@@ -198,7 +201,7 @@ def _prepare(
         run=random_bytes(8).hex(),
         utc_offset_s=utc_offset_s(),
     )
-    config, config_source = _device_config(document, origin)
+    config, config_source = _device_config(document, origin, options)
     try:
         settings = setup.build_settings(document, config, origin=origin, whereabouts=environment)
         live = setup.build_scheduler(
@@ -220,16 +223,21 @@ def _prepare(
 
 
 def _device_config(
-    document: ExtenderDocument, origin: Origin
+    document: ExtenderDocument, origin: Origin, options: Mapping[str, Any]
 ) -> tuple[Mapping[str, object] | None, str]:
     config: Mapping[str, object] | None = document.device_config
     name = f"{origin.label}: deviceConfig"
     if document.device_config_file:
         source = files.read((document.device_config_file,), sys.stdin.buffer)[0]
         config, name = setup.parse_device_config(source.data, source.name), source.name
-    if document.enable_ascend is False:
-        config = {**(config or {}), "vnpus": []}
-    return config, name
+    switches = {"vnpus": document.enable_ascend, "iluvatars": document.enable_iluvatar}
+    changes: dict[str, object] = {key: [] for key, is_on in switches.items() if is_on is False}
+    base = config or default_device_config()
+    for key, flags in flag_sections(options).items():
+        if isinstance(section := base.get(key) or {}, dict):
+            # As in HAMi, a device configuration overrides the flags.
+            changes[key] = flags | section if config else section | flags
+    return {**base, **changes} if changes else config, name
 
 
 def _certificates(tls: TlsEntry) -> ServerCertificates | None:

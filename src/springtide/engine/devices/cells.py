@@ -3,7 +3,7 @@
 The checks are those of HAMi's standard fit, in the same order as in `DeviceTrial`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -15,6 +15,7 @@ from springtide.engine.devices.family import ABSENT, DeviceResults
 from springtide.engine.devices.filters import Names, uuid_ok
 from springtide.engine.devices.trial import PERCENT
 from springtide.model.columns import Bool, Float32, Int32, Int64, Rows, sorted_unique
+from springtide.model.device import Device, Inventory
 from springtide.model.device_columns import DeviceColumns
 
 Codes = npt.NDArray[np.uint8]
@@ -65,10 +66,21 @@ class DeviceCells:
         rejected: Bool = table.take(np.searchsorted(present, self.inventory), axis=0)
         return rejected
 
-    def unhealthy(self) -> Codes:
+    def per_device(self, value_of: Callable[[Device], int]) -> Int32:
+        """Return a value for each cell, computed once per kind of node; it must not read IDs."""
+        kinds = self.columns.kind.take(self.rows)
+        present = sorted_unique(kinds)
+        table: Int32 = np.zeros((len(present), self.columns.width), np.int32)
+        for index, kind in enumerate(present.tolist()):
+            if kind >= 0:
+                values = _device_values(value_of, self.columns.kinds[kind])
+                table[index, : len(values)] = values
+        return table.take(present.searchsorted(kinds), axis=0)
+
+    def unhealthy(self, code: int = checks.UNHEALTHY) -> Codes:
         """Return the initial check codes, which mark unhealthy devices."""
         healthy: Bool = self.columns.healthy.take(self.rows, axis=0)
-        found: Codes = ~healthy * _UINT8[checks.UNHEALTHY]
+        found: Codes = ~healthy * _UINT8[code]
         return found
 
     def check_slots(self, found: Codes, *, is_mutex: bool) -> None:
@@ -102,6 +114,11 @@ class DeviceCells:
             record_check(found, whole & (self.slots_used > 0), checks.EXCLUSIVE_TAKEN)
         if cores == 0:
             record_check(found, np.not_equal(total, 0) & (used == total), checks.COMPUTE_TAKEN)
+
+
+@lru_cache(maxsize=4096)
+def _device_values(value_of: Callable[[Device], int], inventory: Inventory) -> Int32:
+    return np.array([value_of(device) for device in inventory.devices], np.int32)
 
 
 def lookup_table(flags: Sequence[bool]) -> Bool:
@@ -142,6 +159,14 @@ def finalize_results(
             verdicts.codes[rejected] = code
             verdicts.fits[rejected] = False
             verdicts.is_exact[rejected] = True
+
+
+def reject_mode(results: DeviceResults, is_unsuitable: Bool, is_candidate: Bool) -> None:
+    """Reject the rows in which any candidate cannot be shared as the request needs."""
+    rejected: Bool = count_per_row(is_unsuitable & is_candidate) > 0
+    record_check(results.codes, rejected[:, None] & is_candidate, checks.NODE_MODE)
+    results.fits[rejected] = False
+    results.is_exact[rejected] = True
 
 
 def merge_results(earlier: DeviceResults, later: DeviceResults) -> DeviceResults:

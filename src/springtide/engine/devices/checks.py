@@ -15,6 +15,12 @@ from springtide.engine.devices.family import ABSENT, ACCEPTED
 from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason, format_reasons
 from springtide.model.rejection import Rejection
 
+OTHER_DEVICE: Final = 21
+"""The pod's containers must share one device. Checked last, and never in vectorized form."""
+
+SGPU_UNHEALTHY: Final = 20
+OTHER_APP_CLASS: Final = 19
+OTHER_QOS: Final = 18
 UNHEALTHY: Final = 17
 OPAQUE: Final = 16
 CORDONED: Final = 15
@@ -44,6 +50,10 @@ NODE_MODE: Final = 202
 """Node-level, set on candidates: the requested sharing mode is not supported."""
 
 REASONS: Final[Mapping[int, DeviceReason]] = {
+    OTHER_DEVICE: DeviceReason.CARD_NOT_FOUND_CUSTOM_FILTER_RULE,
+    SGPU_UNHEALTHY: DeviceReason.CARD_UNHEALTHY,
+    OTHER_APP_CLASS: DeviceReason.CARD_APP_CLASS_MISMATCH,
+    OTHER_QOS: DeviceReason.CARD_QOS_POLICY_MISMATCH,
     UNHEALTHY: DeviceReason.CARD_NOT_HEALTH,
     OPAQUE: DeviceReason.CARD_NOT_HEALTH,
     CORDONED: DeviceReason.CARD_CORDONED,
@@ -67,7 +77,16 @@ BEFORE_NUMA: Final = frozenset({UNHEALTHY, OPAQUE, CORDONED, OTHER_TYPE})
 """Checks that run before NUMA binding."""
 
 UNRESOLVABLE: Final = frozenset(
-    {UNHEALTHY, CORDONED, OTHER_TYPE, OTHER_ID, WITHOUT_SLOTS, MEMORY_TOO_SMALL, CORES_TOO_FEW}
+    {
+        UNHEALTHY,
+        SGPU_UNHEALTHY,
+        CORDONED,
+        OTHER_TYPE,
+        OTHER_ID,
+        WITHOUT_SLOTS,
+        MEMORY_TOO_SMALL,
+        CORES_TOO_FEW,
+    }
 )
 """Checks that would fail even on an idle device."""
 
@@ -119,3 +138,8 @@ def node_mode(family: str, total: int) -> Rejection:
     """Return the rejection for a node that lacks the requested sharing mode."""
     reasons = (format_reasons({DeviceReason.MODE_NOT_FIT: 1}, total),)
     return Rejection(rule=family, reasons=reasons, is_unresolvable=True)
+
+
+def no_topology(family: str, total: int) -> Rejection:
+    """Return the rejection of a node whose free devices are not connected as required."""
+    return Rejection(rule=family, reasons=(format_reasons({DeviceReason.NUMA_NOT_FIT: 1}, total),))

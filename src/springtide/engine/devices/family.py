@@ -21,7 +21,7 @@ from springtide.model.device_columns import DeviceColumns
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
-from springtide.model.resources import AmountList, Resources
+from springtide.model.resources import AmountList, Resources, lookup
 
 ACCEPTED, ABSENT = 0, 255
 
@@ -88,12 +88,14 @@ MUTEX_LOCK: Final = NodeLockSpec(NODE_LOCK)
 
 
 class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
-    """How the nodes of one kind of device tell what they have, and that somebody looks after it.
+    """How nodes register the devices of one chip model.
 
-    `annotations` are what the device plugin registers in, the first of them the devices, `handshake`
-    is what scheduler and plugin overwrite in turn, and `count` the resource that the kubelet counts.
-    A plugin that `is_counted` never answers a handshake: it is there as long as the kubelet counts devices.
+    The inventory comes from the node's `annotations`, `capacity` and `labels`. The devices are
+    counted by the first `capacity` resource if there is one, and else listed in the first annotation.
     With `allows_empty`, an empty list removes the devices; otherwise the previous list stays in use.
+
+    Scheduler and device plugin overwrite the `handshake` annotation in turn. `count` is the resource
+    that the kubelet advertises. A plugin that `is_counted` is alive as long as that is not zero.
     """
 
     word: str
@@ -103,6 +105,27 @@ class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
     is_counted: bool = False
     allows_empty: bool = True
     lock: NodeLockSpec | None = MUTEX_LOCK
+    capacity: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
+
+    @property
+    def source(self) -> str:
+        """Return the resource that counts the devices, or the annotation that lists them."""
+        return (self.capacity or self.annotations)[0]
+
+    def is_on(self, node: Node) -> bool:
+        """Return whether the node has such a registration, valid or not."""
+        if self.capacity:
+            return lookup(node.capacity, self.capacity[0]) is not None
+        return self.annotations[0] in node.annotations
+
+    def inputs(self, node: Node) -> tuple[str | None, ...]:
+        """Return the values that determine the node's inventory, those of `annotations` first."""
+        return (
+            *map(node.annotations.get, self.annotations),
+            *map(node.labels.get, self.labels),
+            *[str(lookup(node.capacity, name)) for name in self.capacity],
+        )
 
 
 class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,6 +137,7 @@ class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
     is_taken: bool = False
     environment: tuple[tuple[str, str, str], ...] = ()
     runtime_class: str = ""
+    annotations: tuple[tuple[str, str], ...] = ()
 
 
 class PodDeviceRequest(Protocol):

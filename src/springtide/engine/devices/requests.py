@@ -100,6 +100,8 @@ def _admit_all(
 
 def with_amount(container: Container, name: str, value: int) -> Container:
     """Return the container with this limit and an equal request."""
+    if not name:
+        return container
     # The API server requires request and limit of an extended resource to be equal.
     return structs.replace(
         container,

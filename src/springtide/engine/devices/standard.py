@@ -9,6 +9,7 @@ from functools import lru_cache, partial
 from itertools import chain, zip_longest
 from typing import Final, Protocol, Self
 
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from springtide.base import annotations
@@ -32,7 +33,6 @@ from springtide.engine.devices.family import (
 )
 from springtide.engine.devices.fast_filter import FastFilter
 from springtide.engine.devices.filters import Names, names_in, type_matches, type_ok
-from springtide.engine.devices.order import SPREAD
 from springtide.engine.devices.peak_usage import collapse, peak
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.reducible_requests import (
@@ -47,6 +47,7 @@ from springtide.engine.devices.requests import (
     read_amount,
     read_weights,
 )
+from springtide.engine.devices.standard_checks import QuotaCheck
 from springtide.engine.devices.standard_fit import StandardFit
 from springtide.engine.devices.standard_request import (
     ChipConfig,
@@ -63,15 +64,19 @@ from springtide.model.rejection import Rejection
 from springtide.model.resources import AmountList, lookup
 
 _CACHE_ENTRIES: Final = 16384
+_NO_ADDITIONS: Final = AdmissionAdditions()
 
 
 class InventoryReader(Protocol):
     """Reads the devices that a device plugin registers on a node."""
 
     def key(self, word: str) -> str:
-        """Return the node annotation that lists the devices."""
+        """Return the node annotation that lists the devices, or an empty string."""
 
-    def read(self, node: Node, word: str) -> Sequence[Device]:
+    def resources(self, chip: ChipConfig) -> tuple[str, ...]:
+        """Return the entries of the node's capacity from which the devices are derived."""
+
+    def read(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
         """Return the devices, or raise a SpringtideError if the registration is malformed."""
 
 
@@ -97,27 +102,39 @@ class StandardFamily:
     """
 
     name: str
+    title: str
+    """The vendor and product, for messages."""
     section: str
     """The family's key in HAMi's device configuration."""
+    config_keys: Sequence[str] = ("resourceCountName", "resourceMemoryName", "resourceCoreName")
+    """The keys in `section` that rename the count, memory and core resources of `chips`."""
     chips: Sequence[ChipConfig]
     """The chip models: those of HAMi's chart on the class, the configured ones on an instance."""
     reader: InventoryReader
     codec: AllocationCodec
     fit: type[StandardFit] = StandardFit
+    request_type: type[ChipRequest] = ChipRequest
     default_cores = 0
+    min_cores = 0
+    has_stock_plugin = False
+    """Whether the vendor's device plugin also serves the count resource without HAMi."""
     handshake = ""
+    is_counted = False
     allows_empty = False
     lock: NodeLockSpec | None = MUTEX_LOCK
-    id_keys = ("", "")
-    """The pod annotations that list the device IDs to use and to avoid."""
+    id_keys: Sequence[str] = ()
+    """The pod annotations that list the device IDs to use and to avoid, in one or more pairs."""
     type_keys = ("", "")
     """The pod annotations that list the device types to use and to avoid."""
     pod_keys: Sequence[str] = ()
     """Further pod annotations that affect admission or placement."""
     node_keys: Sequence[str] = ()
     """Further node annotations that affect the inventory."""
+    node_labels: tuple[str, ...] = ()
     output_keys: Sequence[str] = ()
     """The pod annotations that `extra_annotations` writes."""
+    hints: Mapping[str, str] = {}
+    """Explanations of the family's own rejection reasons."""
 
     def __init__(
         self,
@@ -135,6 +152,7 @@ class StandardFamily:
         names = ((chip.count_name, chip.memory_name, chip.cores_name) for chip in self.chips)
         self._resource_names = frozenset(filter(None, chain(*names)))
         self._registrations = tuple(map(self._registration, self.chips))
+        self._sources = tuple(zip(self._registrations, self.chips, strict=True))
         self._allocated = {self.codec.keys(chip.word)[0]: chip for chip in self.chips}
         self._written = self._expand(self.output_keys).union(
             *(self.codec.keys(chip.word) for chip in self.chips)
@@ -152,7 +170,10 @@ class StandardFamily:
         is_strict: bool,
     ) -> Self:
         """Return the family as HAMi's device configuration defines it; an empty one means defaults."""
-        chips = cls.read_chips(document.get(cls.section)) if document else None
+        chips = None
+        if document:
+            section = document.get(cls.section)
+            chips = cls.read_chips(section) if section else ()
         return cls(chips, node_policy=node_policy, device_policy=device_policy, is_strict=is_strict)
 
     # Hooks
@@ -160,12 +181,46 @@ class StandardFamily:
     @classmethod
     def read_chips(cls, section: object) -> Sequence[ChipConfig]:
         """Return the chip models in the family's section of the device configuration."""
-        if not section:
-            return ()
-        return (replace(read_section(section, ChipConfig, name=cls.section), word=cls.name),)
+        values = read_section(section, dict[str, object], name=cls.section)
+        (chip,) = cls.chips
+        names = {
+            field: read_section(values.get(key) or "", str, name=f"{cls.section}.{key}")
+            for field, key in cls._name_fields()
+        }
+        return (replace(chip, **names),) if any(names.values()) else ()
 
-    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Rejection:
-        """Return a container as admission stores it; `options` has the pod's `pod_keys`."""
+    @classmethod
+    def default_section(cls) -> object:
+        """Return the section of the device configuration that describes the default `chips`."""
+        if len(cls.chips) > 1:
+            return to_builtins(list(cls.chips))
+        return {key: getattr(cls.chips[0], field) for field, key in cls._name_fields()}
+
+    @classmethod
+    def _name_fields(cls) -> list[tuple[str, str]]:
+        pairs = zip(("count_name", "memory_name", "cores_name"), cls.config_keys, strict=False)
+        return [(field, key) for field, key in pairs if getattr(cls.chips[0], field)]
+
+    def read_devices(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
+        """Return a node's devices of one chip model, or raise a SpringtideError."""
+        return self.reader.read(node, chip)
+
+    def options(self, pod: Pod) -> dict[str, str]:
+        """Return the pod's values of `pod_keys`, for `mutate` and the fit."""
+        return {key: pod.annotations[key] for key in self.pod_keys if key in pod.annotations}
+
+    def claims(self, container: Container, chip: ChipConfig) -> bool:
+        """Return whether admission assigns the container's pod to this scheduler."""
+        return lookup(container.limits, chip.count_name) is not None
+
+    def extra_additions(self, pod: Pod, claimed: Sequence[Container]) -> AdmissionAdditions:
+        """Return the environment variables and annotations that admission adds to a claimed pod."""
+        return _NO_ADDITIONS
+
+    def mutate(
+        self, container: Container, chip: ChipConfig, options: Mapping[str, str]
+    ) -> Container | Rejection:
+        """Return a claimed container as admission stores it; `options` has the pod's `pod_keys`."""
         return container
 
     def parse_request(
@@ -185,12 +240,14 @@ class StandardFamily:
         if isinstance(cores, Rejection):
             return cores
         cores = self.default_cores if cores is None else cores
-        return ChipRequest(chip=chip, count=count, memory_mib=(memory or 0) * unit, cores=cores)
+        return self.request_type(
+            chip=chip, count=count, memory_mib=(memory or 0) * unit, cores=cores
+        )
 
     def extra_annotations(
-        self, chip: ChipConfig, granted: Sequence[Grants], at_s: int | None
+        self, chip: ChipConfig, allocation: Allocation, at_s: int | None
     ) -> Mapping[str, str]:
-        """Return the vendor's own pod annotations for the grants of each container."""
+        """Return the vendor's own pod annotations for one chip model. Empty values are dropped."""
         return {}
 
     def default_memory(self, chip: ChipConfig) -> int | None:
@@ -203,7 +260,9 @@ class StandardFamily:
         largest = max(requests, key=lambda request: request.count)
         count, types = detail.count(largest.count, devices), detail.types_of(devices)
         memory_mib = max(request.memory_on(device) for request in requests for device in devices)
-        cores = max(request.cores for request in requests)
+        cores = max(
+            each.cores if each.is_uniform else max(map(each.cores_on, devices)) for each in requests
+        )
         cores_total = pod.cores_total or max(device.cores for device in devices)
         use = [name for request in requests for name in request.use_ids or ()]
         avoid = [name for request in requests for name in request.avoid_ids or ()]
@@ -216,6 +275,9 @@ class StandardFamily:
             DeviceReason.CARD_UUID_MISMATCH: detail.ids(use, avoid, devices),
             DeviceReason.CARD_TIME_SLICING_EXHAUSTED: detail.slots(devices),
             DeviceReason.CARD_NOT_HEALTH: detail.unhealthy(devices),
+            DeviceReason.CARD_UNHEALTHY: detail.unhealthy(devices),
+            DeviceReason.CARD_NOT_FOUND_CUSTOM_FILTER_RULE: "all containers must use one device",
+            **self.hints,
         }
 
     def reject(self, reason: str) -> Rejection:
@@ -239,18 +301,21 @@ class StandardFamily:
 
     def inventory(self, node: Node) -> Inventory | Rejection | None:
         devices: list[Device] = []
-        for each in self._registrations:
-            if each.annotations[0] in node.annotations:
+        for each, chip in self._sources:
+            if each.is_on(node):
                 try:
-                    devices += self.reader.read(node, each.word)
+                    devices += self.read_devices(node, chip)
                 except SpringtideError as error:
-                    return malformed_registration(self.name, f"{each.annotations[0]}: {error}")
+                    return malformed_registration(self.name, f"{each.source}: {error}")
         return Inventory(self.name, tuple(devices)) if devices else None
 
     def _registration(self, chip: ChipConfig) -> DeviceRegistration:
         return DeviceRegistration(
             word=chip.word,
-            annotations=(self.reader.key(chip.word), *self.node_keys),
+            annotations=tuple(filter(None, (self.reader.key(chip.word), *self.node_keys))),
+            capacity=self.reader.resources(chip),
+            labels=self.node_labels,
+            is_counted=self.is_counted,
             handshake=self.handshake.format(word=chip.word),
             count=chip.count_name,
             allows_empty=self.allows_empty,
@@ -265,16 +330,19 @@ class StandardFamily:
     def admit(self, pod: Pod) -> PodSpec | Rejection:
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
             return pod.spec
-        notes = pod.annotations
-        return self._admit(pod.spec, **{key: notes[key] for key in self.pod_keys if key in notes})
+        return self._admit(pod.spec, **self.options(pod))
 
     def additions(self, pod: Pod) -> AdmissionAdditions:
-        limits = (
-            lookup(container.limits, chip.count_name)
-            for container in _containers(pod.spec)
-            for chip in self.chips
+        if self._resource_names.isdisjoint(_named_resources(pod.spec)):
+            return _NO_ADDITIONS
+        claimed = [
+            each
+            for each in _containers(pod.spec)
+            if any(self.claims(each, chip) for chip in self.chips)
+        ]
+        return (
+            replace(self.extra_additions(pod, claimed), is_taken=True) if claimed else _NO_ADDITIONS
         )
-        return AdmissionAdditions(is_taken=any(limit is not None for limit in limits))
 
     def ask(self, pod: Pod) -> StandardPodRequest | Rejection | None:
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
@@ -301,6 +369,7 @@ class StandardFamily:
             weights=weights,
             numa_bind=notes.get(annotations.NUMA_BIND) in annotations.TRUE_VALUES,
             is_strict=self.is_strict,
+            options=tuple(self.options(pod).items()),
         )
 
     def spell(self, portion: DevicePortion) -> PodResources | Rejection:
@@ -314,7 +383,7 @@ class StandardFamily:
             amounts.append((chip.memory_name, -(-portion.memory_mib // chip.memory_unit_mib)))
         # The default number of cores would make a share of the memory exclusive.
         if portion.cores or (portion.memory_mib and self.default_cores):
-            amounts.append((chip.cores_name, portion.cores))
+            amounts.append((chip.cores_name, max(portion.cores, self.min_cores)))
         if not all(name for name, _ in amounts):
             return self.reject(f"{chip.word} has no resource for such a share")
         key, types = self.type_keys[0], ",".join(portion.types)
@@ -331,14 +400,23 @@ class StandardFamily:
             count=sum(each.count for each in requests),
             memory_mib=max(each.memory_on(device) for each in requests),
             # Cores in another unit than the device's cannot be compared with it.
-            cores=0 if pod.cores_total else max(each.granted_cores for each in requests),
+            cores=0 if pod.cores_total else max(each.cores_on(device) for each in requests),
         )
 
     def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
         return find_reducible(pod, chain(*map(self._reducible, self.chips)))
 
     def _mutate_spec(self, spec: PodSpec, /, **options: str) -> PodSpec | Rejection:
-        return admit_containers(spec, partial(self.mutate, options=options))
+        def mutate(container: Container) -> Container | Rejection:
+            for chip in self.chips:
+                if self.claims(container, chip):
+                    result = self.mutate(container, chip, options)
+                    if isinstance(result, Rejection):
+                        return result
+                    container = result
+            return container
+
+        return admit_containers(spec, mutate)
 
     def _container_requests(self, container: Container, pod: Pod) -> ChipRequests | Rejection:
         found = []
@@ -369,7 +447,9 @@ class StandardFamily:
             kind=ReducibleKind.MEMORY, resource=chip.memory_name, default=memory, factor=unit
         )
         cores = self.default_cores or None
-        yield make(kind=ReducibleKind.CORES, resource=chip.cores_name, default=cores, least=0)
+        yield make(
+            kind=ReducibleKind.CORES, resource=chip.cores_name, default=cores, least=self.min_cores
+        )
         yield make(kind=ReducibleKind.DEVICES, resource=chip.count_name)
 
     # Placement
@@ -394,7 +474,7 @@ class StandardFamily:
     def scores(
         self, ask: Hashable, columns: DeviceColumns, rows: Rows, *, loads: Float32
     ) -> Float32:
-        return -loads if self._fit(ask).pod.node_policy == SPREAD else loads
+        return self._fit(ask).scores(columns, rows, loads)
 
     def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
         return plain_shares(allocation, inventory)
@@ -406,7 +486,7 @@ class StandardFamily:
         texts = self.explain(self._fit(ask).pod, inventory.devices).items()
         return "; ".join(dict.fromkeys(text for reason, text in texts if text and reason in named))
 
-    # Quotas, which HAMi enforces at admission only
+    # Quotas, which HAMi enforces at admission, and during placement only with `QuotaCheck`
 
     def quota_factors(self) -> Mapping[str, int]:
         return dict(chain(*(_amounts(chip, chip.memory_unit_mib, 1) for chip in self.chips)))
@@ -421,6 +501,8 @@ class StandardFamily:
 
     def stated(self, pod: Pod) -> AmountList:
         found: AmountList = ()
+        if self._resource_names.isdisjoint(_named_resources(pod.spec)):
+            return found
         for chip in self.chips:
             totals = [_totals(self.parse_request(each, chip)) for each in _containers(pod.spec)]
             sidecars = sidecar_positions(pod, totals, is_strict=self.is_strict)
@@ -431,11 +513,18 @@ class StandardFamily:
         return found
 
     def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
-        return ()
+        if QuotaCheck not in self.fit.device_checks:
+            return ()
+        (chip,) = self.chips
+        requests = self._fit(ask).pod.all_requests()
+        memory_mib = sum(each.count * (each.memory_mib or columns.largest_mib) for each in requests)
+        return _amounts(chip, memory_mib, sum(each.count * each.granted_cores for each in requests))
 
     def within(self, ask: Hashable, left: Mapping[str, int]) -> StandardPodRequest:
         assert isinstance(ask, StandardPodRequest)
-        return ask
+        if QuotaCheck not in self.fit.device_checks:
+            return ask
+        return replace(ask, quota_left=tuple(sorted(left.items())))
 
     # Allocations
 
@@ -443,8 +532,10 @@ class StandardFamily:
         written: dict[str, str] = {}
         for chip, granted in self._by_chip(allocation):
             written |= self.codec.encode(chip.word, granted)
-            written |= self.extra_annotations(chip, granted, at_s)
-        return written
+            written |= self.extra_annotations(
+                chip, replace(allocation, containers=tuple(granted)), at_s
+            )
+        return {key: value for key, value in written.items() if value}
 
     def decode(self, pod: Pod) -> Allocation | Rejection | None:
         if self._written.isdisjoint(pod.annotations):
@@ -493,8 +584,12 @@ def _named_resources(spec: PodSpec) -> frozenset[str]:
     return frozenset(name for each in _containers(spec) for name, _ in each.limits + each.requests)
 
 
-def _listed(pod: Pod, keys: Sequence[str], chip: ChipConfig) -> list[Names]:
-    return [names_in(pod.annotations.get(key.format(word=chip.word))) for key in keys]
+def _listed(pod: Pod, keys: Sequence[str], chip: ChipConfig) -> tuple[Names, Names]:
+    """Return the names that all "use" annotations allow, and those that any other excludes."""
+    lists = [names_in(pod.annotations.get(key.format(word=chip.word))) for key in keys]
+    use = [each for each in lists[::2] if each]
+    allowed = tuple(name for name in use[0] if all(name in each for each in use)) if use else None
+    return allowed, tuple(chain(*filter(None, lists[1::2]))) or None
 
 
 def _served_by(device: Device, containers: Sequence[ChipRequests | None]) -> list[ChipRequest]:

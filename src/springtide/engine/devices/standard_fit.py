@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.engine.devices import checks
 from springtide.engine.devices.cells import (
@@ -21,6 +22,7 @@ from springtide.engine.devices.cells import (
     lookup_table,
     merge_results,
 )
+from springtide.engine.devices.charges import positions
 from springtide.engine.devices.containers import Grants, place_containers, split_independent
 from springtide.engine.devices.family import ACCEPTED, DeviceHeadroom, DeviceResults
 from springtide.engine.devices.filters import type_matches
@@ -31,17 +33,28 @@ from springtide.engine.devices.headroom import (
     pods_per_device,
     unknown_headroom,
 )
-from springtide.engine.devices.standard_checks import STANDARD_CHECKS, DeviceCheck
+from springtide.engine.devices.order import SPREAD
+from springtide.engine.devices.standard_checks import (
+    STANDARD_CHECKS,
+    DeviceCheck,
+    StandardTrial,
+    requested_memory,
+)
 from springtide.engine.devices.standard_request import ChipRequest, ChipRequests, StandardPodRequest
 from springtide.engine.devices.trial import (
     INVENTORIES_MAX,
-    PERCENT,
     AddedUsage,
-    DeviceTrial,
     charged_positions,
 )
-from springtide.model.columns import Bool, Rows
-from springtide.model.device import Allocation, Device, DeviceGrant, DeviceView, Inventory
+from springtide.model.columns import Bool, Float32, Rows, sorted_unique
+from springtide.model.device import (
+    Allocation,
+    Attributes,
+    Device,
+    DeviceGrant,
+    DeviceView,
+    Inventory,
+)
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.rejection import Rejection
 
@@ -52,6 +65,9 @@ class StandardFit:
     """Fits one pod's requests to devices. Instances are cached and hold no node state."""
 
     device_checks: Sequence[type[DeviceCheck]] = STANDARD_CHECKS
+    unhealthy_code = checks.UNHEALTHY
+    has_bonus = False
+    """Whether the family overrides `bonus` or `constant_bonus`."""
 
     def __init__(self, pod: StandardPodRequest) -> None:
         self.pod = pod
@@ -67,11 +83,22 @@ class StandardFit:
     def place(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> Allocation | Rejection:
         """Return the devices of each container on this node, or why the pod does not fit."""
         pod = self.pod
+        granted: list[Grants] = []
+
+        def fit(trial: StandardTrial, requests: ChipRequests) -> Grants | Rejection:
+            while pod.requests[len(granted)] is None:
+                granted.append(())
+            trial.earlier = granted
+            result = self._fit_container(trial, requests)
+            if not isinstance(result, Rejection):
+                granted.append(result)
+            return result
+
         containers = place_containers(
             pod.requests,
             init_count=pod.init_count,
-            fresh=partial(DeviceTrial, view, ranks),
-            fit=self._fit_container,
+            fresh=partial(StandardTrial, view, ranks),
+            fit=fit,
             sidecars=pod.sidecars,
         )
         if isinstance(containers, Rejection):
@@ -84,7 +111,7 @@ class StandardFit:
         )
 
     def search(
-        self, request: ChipRequest, trial: DeviceTrial, order: list[int]
+        self, request: ChipRequest, trial: StandardTrial, order: list[int]
     ) -> list[int] | Rejection:
         """Return the positions that serve a request, given all candidates in order of preference."""
         rejected: dict[int, int] = {}
@@ -93,35 +120,48 @@ class StandardFit:
             return picked
         return checks.rejection_of(self.pod.family, rejected, picked=len(picked), total=len(order))
 
-    def select(self, request: ChipRequest, trial: DeviceTrial, passing: Iterator[int]) -> list[int]:
+    def select(
+        self, request: ChipRequest, trial: StandardTrial, passing: Iterator[int]
+    ) -> list[int]:
         """Choose among the devices that pass all checks; return all of them if they are too few."""
         return list(islice(passing, request.count))
 
     def passing(
-        self, request: ChipRequest, trial: DeviceTrial, order: list[int], rejected: dict[int, int]
+        self, request: ChipRequest, trial: StandardTrial, order: list[int], rejected: dict[int, int]
     ) -> Iterator[int]:
         """Yield the positions that pass all checks, and count the others by code in `rejected`."""
         active = self._checks[request]
+        trial.accepted = []
         for position in order:
-            code = 0 if trial.devices[position].is_healthy else checks.UNHEALTHY
+            code = 0 if trial.devices[position].is_healthy else self.unhealthy_code
             for check in active:
                 code = code or check.scalar(trial, position)
             if code:
                 rejected[code] = rejected.get(code, 0) + 1
             else:
+                trial.accepted.append(position)
                 yield position
 
-    def grant(self, request: ChipRequest, trial: DeviceTrial, position: int) -> DeviceGrant:
+    def grant(self, request: ChipRequest, trial: StandardTrial, position: int) -> DeviceGrant:
         """Return what a request takes of a selected device."""
         device = trial.devices[position]
         return DeviceGrant(
             device_id=device.id,
             type=request.chip.word,
             memory_mib=request.memory_on(device),
-            cores=request.granted_cores,
+            cores=request.cores_on(device),
+            attributes=self.grant_attributes(request, device),
         )
 
-    def _fit_container(self, trial: DeviceTrial, requests: ChipRequests) -> Grants | Rejection:
+    def grant_attributes(self, request: ChipRequest, device: Device) -> Attributes:
+        """Return what the family's `extra_annotations` needs to know about a granted device."""
+        return ()
+
+    def charge(self, trial: StandardTrial, position: int, grant: DeviceGrant) -> None:
+        """Make a grant visible to the pod's later containers."""
+        trial.charge(position, memory_mib=grant.memory_mib, cores=grant.cores)
+
+    def _fit_container(self, trial: StandardTrial, requests: ChipRequests) -> Grants | Rejection:
         pod = self.pod
         order = trial.order(
             pod.device_policy,
@@ -140,7 +180,7 @@ class StandardFit:
                 return picked
             for position in picked:
                 grant = self.grant(request, trial, position)
-                trial.charge(charged[position], memory_mib=grant.memory_mib, cores=grant.cores)
+                self.charge(trial, charged[position], grant)
                 grants.append(grant)
         return tuple(grants)
 
@@ -167,14 +207,21 @@ class StandardFit:
     def search_rows(
         self, request: ChipRequest, cells: DeviceCells, is_candidate: Bool
     ) -> DeviceResults:
-        """Return the vectorized form of `search`; a family that overrides one overrides both."""
+        """Return the vectorized form of `search`."""
         codes = self._codes(request, cells)
         fits: Bool = count_per_row((codes == ACCEPTED) & is_candidate) >= request.count
-        return DeviceResults(fits=fits, is_exact=np.ones(len(fits), np.bool_), codes=codes)
+        return DeviceResults(
+            fits=fits, is_exact=np.full(len(fits), self.is_exact(request)), codes=codes
+        )
+
+    def is_exact(self, request: ChipRequest) -> bool:
+        """Return whether any `count` devices that pass the vectorized checks serve the request."""
+        return all(check.is_exact() for check in self._checks[request])
 
     def is_countable(self, request: ChipRequest) -> bool:
         """Return whether headroom follows from free slots, memory and cores alone."""
-        return True
+        is_standard = set(map(type, self._checks[request])).issubset(STANDARD_CHECKS)
+        return is_standard and self.is_exact(request)
 
     def fill(self, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
         """Return how many such pods each row takes, if the pod has a single request."""
@@ -185,7 +232,7 @@ class StandardFit:
         cells = DeviceCells(columns, rows)
         accepts: Bool = (self._codes(request, cells) == ACCEPTED) & _candidates(request, cells)
         portions = PerDeviceUsage(
-            memory=cells.memory_asked(request.memory_mib, PERCENT),
+            memory=requested_memory(request, cells),
             cores=request.granted_cores,
             cores_total=pod.cores_total or cells.cores_total,
         )
@@ -209,10 +256,76 @@ class StandardFit:
         return results
 
     def _codes(self, request: ChipRequest, cells: DeviceCells) -> Codes:
-        codes = cells.unhealthy()
+        codes = cells.unhealthy(self.unhealthy_code)
         for check in self._checks[request]:
             check.vector(cells, codes)
         return codes
+
+    # Node scores
+
+    def scores(self, columns: DeviceColumns, rows: Rows, loads: Float32) -> Float32:
+        """Return HAMi's node scores, negated under `spread` so that the highest is preferred."""
+        total = loads + self.bonuses(columns, rows) if self.has_bonus else loads
+        return -total if self.pod.node_policy == SPREAD else total
+
+    def constant_bonus(self, inventory: Inventory) -> float | None:
+        """Return the bonus of such a node if it does not depend on the placement."""
+        return None
+
+    def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
+        """Return what a placement adds to the node's score, given the positions of each request."""
+        return 0.0
+
+    def bonuses(self, columns: DeviceColumns, rows: Rows) -> Float32:
+        """Return each row's bonus, placing the pod at most once per distinct device state."""
+        kinds = columns.kind.take(rows)
+        present = sorted_unique(kinds)
+        constants = [
+            _constant_bonus(self, columns.kinds[kind]) if kind >= 0 else 0.0
+            for kind in present.tolist()
+        ]
+        found: Float32 = np.array(constants, np.float32).take(present.searchsorted(kinds))
+        reads_ids = self.pod.reads_ids
+        known: dict[object, float] = {}
+        for index in np.flatnonzero(np.isnan(found)).tolist():
+            row = rows.item(index)
+            identity = row if reads_ids else kinds.item(index)
+            key = identity, columns.used[:, row].tobytes(), columns.tenants.get(row)
+            if key not in known:
+                view = columns.view(row)
+                assert view is not None
+                shared = view if reads_ids else replace(view, inventory=view.but_for_ids)
+                known[key] = _placement_bonus(self, shared)
+            found[index] = known[key]
+        return found
+
+
+class IndexedFit(StandardFit):
+    """A fit for device plugins that identify devices by index; see `granted_indexes`."""
+
+    def grant_attributes(self, request: ChipRequest, device: Device) -> Attributes:
+        return (("index", str(device.index)),)
+
+
+def granted_indexes(grants: Grants) -> str:
+    """Return the comma-separated `index` attributes of grants."""
+    return ",".join(dict(grant.attributes).get("index", "") for grant in grants)
+
+
+@lru_cache(maxsize=_CACHE_ENTRIES)
+def _constant_bonus(fit: StandardFit, inventory: Inventory) -> float:
+    bonus = fit.constant_bonus(inventory)
+    return np.nan if bonus is None else bonus
+
+
+@lru_cache(maxsize=INVENTORIES_MAX)
+def _placement_bonus(fit: StandardFit, view: DeviceView) -> float:
+    result = fit.place(view)
+    if isinstance(result, Rejection):
+        return 0.0
+    by_id = positions(view.inventory)
+    chosen = (by_id[grant.device_id][0] for grants in result.containers for grant in grants)
+    return fit.bonus(view, [list(islice(chosen, each.count)) for each in fit.pod.all_requests()])
 
 
 @lru_cache(maxsize=INVENTORIES_MAX)

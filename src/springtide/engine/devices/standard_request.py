@@ -1,5 +1,7 @@
 """The configuration and the parsed requests of a standard device family."""
 
+from typing import ClassVar
+
 import msgspec
 
 from springtide.engine.devices.filters import Names
@@ -30,6 +32,9 @@ class ChipConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 class ChipRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """One container's request for one chip model. Amounts are per device; memory 0 means all."""
 
+    is_uniform: ClassVar[bool] = True
+    """False in subclasses that override `memory_on` or `cores_on`."""
+
     chip: ChipConfig
     count: int
     memory_mib: int = 0
@@ -53,6 +58,19 @@ class ChipRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
         """Return the MiB that the request takes of this device."""
         return self.memory_mib or device.memory_mib
 
+    def cores_on(self, device: Device) -> int:
+        """Return the cores that the request takes of this device."""
+        return self.granted_cores
+
+
+class SlotRequest(ChipRequest, frozen=True):
+    """A request that takes one slot of each device and is not charged for memory."""
+
+    is_uniform: ClassVar[bool] = False
+
+    def memory_on(self, device: Device) -> int:
+        return 0
+
 
 ChipRequests = tuple[ChipRequest, ...]
 """The requests of one container, one per chip model."""
@@ -70,6 +88,10 @@ class StandardPodRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=T
     weights: ScoreWeights = EQUAL_WEIGHTS
     numa_bind: bool = False
     is_strict: bool = False
+    options: tuple[tuple[str, str], ...] = ()
+    """The pod's values of the family's `pod_keys`."""
+    quota_left: tuple[tuple[str, int], ...] = ()
+    """The remaining quota of each resource that could limit the pod."""
 
     @property
     def names_devices(self) -> bool:

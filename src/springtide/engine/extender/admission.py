@@ -69,6 +69,7 @@ def _mutate(
         scheduler_name=settings.scheduler_name if is_taken else "",
         runtime_class="" if submitted.has_runtime_class else _runtime_class(added),
         environment=tuple(each for addition in added for each in addition.environment),
+        annotations=tuple(each for addition in added for each in addition.annotations),
     )
 
 

@@ -225,6 +225,9 @@ def _contention_error(bind: BindState, policy: BindPolicy, now_s: float) -> str:
     if now_s > bind.begun_s:
         waited = _go_duration(bind.deadline_s - bind.begun_s)
         return f"timed out after {waited} waiting for node {bind.node} to be unlocked: {CONTENTION}"
+    for spec in bind.locks:
+        if spec.timeout_s and spec.key in bind.seen:
+            return f"node {bind.node} has been locked within {spec.timeout_s / 60:g} minutes"
     return f"node {bind.node} has been locked within {_go_duration(policy.lock_timeout_s)}: {CONTENTION}"
 
 

@@ -42,7 +42,7 @@ def _registration_annotations(
     cached: CachedRegistration, kind: DeviceRegistration
 ) -> dict[str, str | None]:
     if cached.inventory is not None:
-        return dict(zip(kind.annotations, cached.texts, strict=True))
+        return dict(zip(kind.annotations, cached.texts, strict=False))
     return {} if cached.fault else dict.fromkeys(kind.annotations)
 
 

@@ -4,7 +4,7 @@ A malformed or missing registration keeps the previous inventory; an empty devic
 Without a previous inventory, the node rejects that family's pods until the registration is valid.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 import msgspec
 from msgspec.structs import replace
@@ -52,7 +52,7 @@ class NodeCache:
         settings: DeviceSchedulerSettings,
         holders: AllocationStore,
     ) -> None:
-        self._families = families
+        self._kinds = [(each, kind) for each in families.values() for kind in each.registrations()]
         self._settings = settings
         self._holders = holders
         self._nodes: dict[str, CachedNode] = {}
@@ -99,7 +99,7 @@ class NodeCache:
         """Recheck a node's devices, and return the annotations to write on it."""
         patch: dict[str, str | None] = {}
         deadlines: list[float] = []
-        for family, kind in self._kinds():
+        for family, kind in self._kinds:
             health = self._judged(known, family, kind, now_s=now_s)
             if health is None:
                 continue
@@ -114,18 +114,13 @@ class NodeCache:
         self._settle(known)
         return patch
 
-    def _kinds(self) -> Iterator[tuple[DeviceFamily, DeviceRegistration]]:
-        return (
-            (family, kind) for family in self._families.values() for kind in family.registrations()
-        )
-
     def _judged(
         self, entry: CachedNode, family: DeviceFamily, kind: DeviceRegistration, *, now_s: float
     ) -> tuple[bool, float | None] | None:
         """Check one device kind; return whether to request a handshake, and when to recheck."""
         cached = entry.kinds.get(kind.word)
         if cached is None:
-            if kind.annotations[0] not in entry.node.annotations:
+            if not kind.is_on(entry.node):
                 return None
             cached = entry.kinds[kind.word] = CachedRegistration()
         settings = self._settings
@@ -157,37 +152,28 @@ class NodeCache:
 
     def _settle(self, entry: CachedNode) -> None:
         """Forward the node's inventories to the allocation store if they changed."""
-        inventories: dict[str, Inventory] = {}
+        devices: dict[str, tuple[Device, ...]] = {}
         closed: list[tuple[str, str]] = []
-        for name, family in self._families.items():
-            kinds = [
-                cached
-                for kind in family.registrations()
-                if (cached := entry.kinds.get(kind.word)) is not None
-            ]
-            devices = tuple(_devices(kinds))
-            if devices:
-                inventories[name] = Inventory(name, devices)
-            closed += [(name, cached.fault) for cached in kinds if cached.fault]
+        for family, kind in self._kinds:
+            if cached := entry.kinds.get(kind.word):
+                if cached.inventory is not None:
+                    devices[family.name] = devices.get(family.name, ()) + cached.inventory.devices
+                if cached.fault:
+                    closed.append((family.name, cached.fault))
+        inventories = {name: Inventory(name, each) for name, each in devices.items() if each}
         if inventories != entry.inventories or tuple(closed) != entry.closed:
             entry.inventories, entry.closed = inventories, tuple(closed)
             self._holders.seat(entry.node, inventories, entry.closed)
 
 
-def _devices(kinds: list[CachedRegistration]) -> Iterator[Device]:
-    for cached in kinds:
-        if cached.inventory is not None:
-            yield from cached.inventory.devices
-
-
 def _read(
     cached: CachedRegistration, family: DeviceFamily, kind: DeviceRegistration, node: Node
 ) -> None:
-    """Parse a registration, unless its annotations are unchanged."""
-    texts = tuple(node.annotations.get(name) for name in kind.annotations)
+    """Parse a registration, unless its inputs are unchanged."""
+    texts = kind.inputs(node)
     if texts == cached.texts:
         return
-    pairs = zip(kind.annotations, texts, strict=True)
+    pairs = zip(kind.annotations, texts, strict=False)
     own = {name: text for name, text in pairs if text is not None}
     result = family.inventory(replace(node, annotations=own))
     if isinstance(result, Rejection):
@@ -199,7 +185,7 @@ def _read(
     elif result is None:
         cached.fault = ""
         # As in HAMi, an empty list is treated as an error for kubelet-counted devices.
-        if texts[0] is not None and kind.allows_empty and not kind.is_counted:
+        if kind.is_on(node) and kind.allows_empty and not kind.is_counted:
             cached.texts, cached.inventory = texts, None
 
 

@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.base.annotations import (
     BIND_FAILED,
     BIND_PHASE,
@@ -35,7 +37,7 @@ class ReservationPatches:
         """Return the patch that records a reservation made at `at_s`."""
         annotations: dict[str, str | None] = {NODE: node, RESERVED_AT: str(at_s)}
         for each in allocations:
-            annotations |= self._families[each.family].encode(each, at_s=at_s)
+            annotations |= self._encode(each, pod, node, at_s)
         # Annotations from an earlier attempt would make this one look failed or finished.
         stale = (pod.annotations.keys() & self._written) - annotations.keys()
         if pod.annotations.get(BIND_PHASE) == BIND_FAILED:
@@ -55,7 +57,7 @@ class ReservationPatches:
         """Return the patch that removes a reservation, including these allocations' keys."""
         written = pod.annotations.keys() & self._written
         for each in allocations:
-            written |= self._families[each.family].encode(each, at_s=0).keys()
+            written |= self._encode(each, pod, "any", 0).keys()
         annotations = dict.fromkeys((NODE, RESERVED_AT, *sorted(written)))
         labels = {NODE: None}
         return PatchPod(
@@ -65,3 +67,8 @@ class ReservationPatches:
             annotations=annotations,
             labels=labels,
         )
+
+    def _encode(self, allocation: Allocation, pod: Pod, node: str, at_s: int) -> dict[str, str]:
+        names = tuple([each.name for each in pod.spec.init_containers + pod.spec.containers])
+        named = replace(allocation, node=node, container_names=names)
+        return self._families[allocation.family].encode(named, at_s=at_s)

@@ -16,6 +16,7 @@ import msgspec
 from springtide.engine.devices.family import DeviceRegistration
 from springtide.engine.devices.handshake import REQUESTING, TIME_FORMAT, down_since, kubelet_count
 from springtide.model.node import Node
+from springtide.model.resources import lookup
 
 
 class PluginHealth(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,6 +61,10 @@ def check_health(
 
     `offset_s` is the UTC offset of the time zone in which handshakes are written.
     """
+    if not kind.handshake:
+        capacity = lookup(node.capacity, kind.count)
+        is_in = not kind.is_counted or (capacity is not None and capacity.nano > 0)
+        return PluginHealthResult(seen=PluginHealth(is_in=is_in))
     handshake = _handshake_status(kind, node, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
     registered = node.annotations.get(kind.annotations[0])
     if kind.is_counted:

@@ -59,3 +59,4 @@ class AdmissionDecision(msgspec.Struct, frozen=True, kw_only=True):
     scheduler_name: str = ""
     runtime_class: str = ""
     environment: tuple[tuple[str, str, str], ...] = ()
+    annotations: tuple[tuple[str, str], ...] = ()

@@ -102,7 +102,7 @@ def _state_codes(ledger: Ledger, family: str) -> list[int]:
             if columns.occupied
             else ()
         )
-        numbers.append(states.code((kind, word.tobytes(), occupied)))
+        numbers.append(states.code((kind, word.tobytes(), occupied, columns.tenants.get(row))))
     return numbers
 
 
@@ -110,7 +110,12 @@ def _kind(inventory: Inventory) -> Inventory | None:
     """Return the inventory without IDs, or None if the columns describe it fully."""
     devices = inventory.devices
     is_plain = not any(
-        device.links or device.mig_profiles or device.network is not None for device in devices
+        device.links
+        or device.attributes
+        or device.status
+        or device.mig_profiles
+        or device.network is not None
+        for device in devices
     )
     ids = {device.id for device in devices}
     has_order = [device.index for device in devices] == list(range(len(devices)))

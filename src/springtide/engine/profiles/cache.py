@@ -58,12 +58,7 @@ class VerificationCache:
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
         self._families = families
-        self._names = tuple(
-            name
-            for family in families.values()
-            for kind in family.registrations()
-            for name in kind.annotations
-        )
+        self._kinds = [kind for family in families.values() for kind in family.registrations()]
         self.nodes: dict[str, ObservedNode] = {}
         self.profiles: dict[str, ObservedProfile] = {}
         self.contrary: dict[str, str] = {}
@@ -140,7 +135,12 @@ class VerificationCache:
         )
 
     def _texts(self, node: Node) -> AnnotationValues:
-        return tuple(node.annotations.get(name) for name in self._names)
+        return tuple(
+            value
+            for kind in self._kinds
+            if kind.is_on(node)
+            for value in (kind.word, *kind.inputs(node))
+        )
 
     def _read(self, observed: ObservedNode) -> None:
         """Parse the node's registrations, unless they are unchanged."""

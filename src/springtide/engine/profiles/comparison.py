@@ -159,6 +159,11 @@ def _others(
         fields.append(("numa", str(expected.numa), str(actual.numa)))
     if expected.network not in (None, actual.network):
         fields.append(("network", str(expected.network), str(actual.network)))
+    fields += [
+        (f"attributes.{name}", value, actual.attribute(name) or "none")
+        for name, value in expected.attributes
+        if actual.attribute(name) != value
+    ]
     if sorted(expected.mig_profiles, key=_named) != sorted(actual.mig_profiles, key=_named):
         fields.append(("migGeometries", "", ""))
     if expected.links and _scores(expected, lists[0]) != _scores(actual, lists[1], len(lists[0])):

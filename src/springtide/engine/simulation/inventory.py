@@ -40,7 +40,16 @@ RegistrationSplitter = Callable[[str], tuple[tuple[str, ...], tuple[str, ...]]]
 """Splits a registration into its text without device IDs, and those IDs."""
 
 _STABLE: Final = attrgetter(
-    "index", "slots", "memory_mib", "cores", "type", "numa", "mode", "mig_profiles", "network"
+    "index",
+    "slots",
+    "memory_mib",
+    "cores",
+    "type",
+    "numa",
+    "mode",
+    "mig_profiles",
+    "network",
+    "attributes",
 )
 
 
@@ -81,7 +90,7 @@ class InventoryResolver:
         self._families = families
         self._profiles = tuple(profiles)
         self._selector = dict(node_selector or {})
-        self._keeps_dynamic = keeps_dynamic
+        self.keeps_dynamic = keeps_dynamic
         self._part = None if keeps_dynamic else part
         self._alike: GenerationalCache[object, _InventoryKind] = GenerationalCache(
             weight_max=KINDS_MAX
@@ -90,6 +99,12 @@ class InventoryResolver:
         self._kinds: GenerationalCache[object, Inventory] = GenerationalCache(weight_max=KINDS_MAX)
         self._labels = frozenset(self._selector) | {
             each.key for profile in self._profiles for each in profile.selector.requirements
+        }
+        self._by_resource = {
+            each.source: each
+            for family in families.values()
+            for each in family.registrations()
+            if each.capacity
         }
         self._annotations = frozenset(
             {
@@ -117,6 +132,12 @@ class InventoryResolver:
         """Return the values of the node labels that affect the result."""
         return tuple([node.labels.get(key) for key in self._labels])
 
+    def own_inputs(self, node: Node) -> tuple[object, ...]:
+        """Return what else affects the result: device capacity, and the name in derived IDs."""
+        known = self._by_resource
+        inputs = [(name, known[name].inputs(node)) for name, _ in node.capacity if name in known]
+        return (node.name, *inputs) if inputs or self.keeps_dynamic else ()
+
     def supply(
         self, node: Node, texts: DeviceAnnotations, *, with_ids: bool = True
     ) -> ResolvedInventory:
@@ -124,7 +145,7 @@ class InventoryResolver:
 
         The ID mapping is needed only for nodes with pods.
         """
-        if self._part is None or len(texts) != 1:
+        if self._part is None or len(texts) != 1 or (node.capacity and self.own_inputs(node)):
             return self._read(node)
         name, text = texts[0]
         rest, ids = self._part(text)
@@ -172,7 +193,7 @@ class InventoryResolver:
         return self._as_new(result) if isinstance(result, Inventory) else result
 
     def _own(self, registered: Inventory) -> Inventory:
-        return registered if self._keeps_dynamic else self._as_new(registered)
+        return registered if self.keeps_dynamic else self._as_new(registered)
 
     def _as_new(self, inventory: Inventory) -> Inventory:
         key = inventory.family, *_stable(inventory)

@@ -107,7 +107,9 @@ class NodeInspector:
         """Inspect a node, using the cache."""
         relevant = self._relevant
         texts = tuple([each for each in node.annotations.items() if each[0] in relevant])
-        key = (texts, self._supplier.labels(node)) if self._reads_labels else texts
+        key: object = (texts, self._supplier.labels(node)) if self._reads_labels else texts
+        if node.capacity or self._supplier.keeps_dynamic:
+            key = key, self._supplier.own_inputs(node)
         cached = self.memo.get(key)
         if cached is None:
             cached = self._look(node, texts)

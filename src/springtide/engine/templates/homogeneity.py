@@ -14,7 +14,17 @@ from springtide.model.device import Device, Inventory
 from springtide.model.device_profile import Homogeneity, with_unknown_numa
 from springtide.model.rejection import Rejection
 
-_FIELDS = ("type", "memory_mib", "cores", "slots", "mode", "mig_profiles", "links", "network")
+_FIELDS = (
+    "type",
+    "memory_mib",
+    "cores",
+    "slots",
+    "mode",
+    "mig_profiles",
+    "links",
+    "network",
+    "attributes",
+)
 
 
 def common_inventory(
@@ -48,6 +58,7 @@ def reset_devices(group: str, inventory: Inventory) -> tuple[Device, ...]:
             id=ids[device.id],
             is_healthy=True,
             is_cordoned=False,
+            status=(),
             links=tuple(
                 sorted((ids[other], score) for other, score in device.links if other in ids)
             ),
@@ -70,7 +81,7 @@ def _strict(samples: Sequence[Sample]) -> tuple[Device, ...] | str:
 
 def _differs(field: str, position: int, one: tuple[str, Device], two: tuple[str, Device]) -> str:
     where = f"{field} of device {position}"
-    if field in {"mig_profiles", "links"}:
+    if field in {"mig_profiles", "links", "attributes"}:
         return f"{where} on {one[0]} and {two[0]}"
     values = (getattr(device, field) for _, device in (one, two))
     return f"{where} is " + ", ".join(

@@ -130,4 +130,4 @@ def _fits(device: Device, state: DeviceStateKey, portion: DevicePortion) -> bool
 
 
 def _without_name(device: Device) -> Device:
-    return replace(device, id="", index=0, numa=0, links=(), network=None)
+    return replace(device, id="", index=0, numa=0, links=(), network=None, status=())

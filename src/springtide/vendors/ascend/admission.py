@@ -34,19 +34,8 @@ def additions_of(pod: Pod, config: AscendConfig) -> AdmissionAdditions:
     )
 
 
-def mutate_container(
-    container: Container, config: AscendConfig, *, is_soft: bool
-) -> Container | Rejection:
+def mutate_container(container: Container, chip: Chip, *, is_soft: bool) -> Container | Rejection:
     """Return a container as admission stores it, or why the pod is denied."""
-    for chip in config.chips:
-        result = _with_chip(container, chip, is_soft=is_soft)
-        if isinstance(result, Rejection):
-            return result
-        container = result
-    return container
-
-
-def _with_chip(container: Container, chip: Chip, *, is_soft: bool) -> Container | Rejection:
     limit = _limit(container, chip.count_name)
     if limit is None:
         return container

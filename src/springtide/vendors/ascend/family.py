@@ -1,25 +1,22 @@
 """The Ascend device family."""
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
 from msgspec.structs import asdict, replace
 
-from springtide.engine.devices.containers import Grants
 from springtide.engine.devices.family import AdmissionAdditions, DevicePortion, PodResources
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.devices.standard_request import ChipConfig, StandardPodRequest
-from springtide.model.columns import Float32, Rows
-from springtide.model.device import Device, Inventory
-from springtide.model.device_columns import DeviceColumns
+from springtide.model.device import Allocation, Device, Inventory
 from springtide.model.node import Node
 from springtide.model.pod import Container, Pod
 from springtide.model.rejection import Rejection
-from springtide.vendors.ascend import node_scores
 from springtide.vendors.ascend.admission import additions_of, mutate_container
 from springtide.vendors.ascend.config import (
+    DEFAULT_CHIPS,
     DEFAULT_CONFIG,
     FAMILY_NAME,
     SOFT,
@@ -50,7 +47,9 @@ class Ascend(StandardFamily):
     """Ascend NPUs: whole chips, chips partitioned by templates, modules of two, and the soft split."""
 
     name = FAMILY_NAME
+    title = "Huawei Ascend"
     section = "vnpus"
+    chips: Sequence[ChipConfig] = DEFAULT_CHIPS
     reader = AnnotationReader("hami.io/node-register-{word}", register.decode)
     handshake = "hami.io/node-handshake-{word}"
     allows_empty = True
@@ -82,8 +81,12 @@ class Ascend(StandardFamily):
         mode = SOFT if is_soft else ""
         return Inventory(self.name, tuple(replace(each, mode=mode) for each in found.devices))
 
-    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Rejection:
-        return mutate_container(container, self.config, is_soft=options.get(SPLIT_MODE) == SOFT)
+    def mutate(
+        self, container: Container, chip: ChipConfig, options: Mapping[str, str]
+    ) -> Container | Rejection:
+        return mutate_container(
+            container, ascend_chip(chip), is_soft=options.get(SPLIT_MODE) == SOFT
+        )
 
     def additions(self, pod: Pod) -> AdmissionAdditions:
         return additions_of(pod, self.config)
@@ -102,18 +105,12 @@ class Ascend(StandardFamily):
     def default_memory(self, chip: ChipConfig) -> int | None:
         return ascend_chip(chip).allocatable_mib or None
 
-    def scores(
-        self, ask: Hashable, columns: DeviceColumns, rows: Rows, *, loads: Float32
-    ) -> Float32:
-        assert isinstance(ask, AscendPodRequest)
-        return node_scores.scores(ask, columns, rows, loads=loads)
-
     def extra_annotations(
-        self, chip: ChipConfig, granted: Sequence[Grants], at_s: int | None
+        self, chip: ChipConfig, allocation: Allocation, at_s: int | None
     ) -> Mapping[str, str]:
         partitions = [
             _Partition(grant.device_id, grant.profile, grant.memory_mib, grant.cores)
-            for grants in granted
+            for grants in allocation.containers
             for grant in grants
         ]
         written = {PARTITIONS.format(word=chip.word): msgspec.json.encode(partitions).decode()}

@@ -1,6 +1,7 @@
 """What Ascend adds to the standard fit: the soft split, templates, modules of two and networks."""
 
 from collections.abc import Iterator
+from typing import Final
 
 import numpy as np
 from msgspec.structs import replace
@@ -12,18 +13,23 @@ from springtide.engine.devices.cells import (
     count_per_row,
     look_up,
     lookup_table,
-    record_check,
+    reject_mode,
 )
 from springtide.engine.devices.family import ACCEPTED, DeviceResults
+from springtide.engine.devices.networks import locality, nearest
+from springtide.engine.devices.order import SPREAD
+from springtide.engine.devices.standard_checks import StandardTrial
 from springtide.engine.devices.standard_fit import StandardFit, candidate_positions
 from springtide.engine.devices.standard_request import ChipRequest, StandardPodRequest
-from springtide.engine.devices.trial import DeviceTrial
-from springtide.model.columns import Bool, Int32, sorted_unique
-from springtide.model.device import DeviceGrant
+from springtide.model.columns import Bool, Float32, Int32, Rows, sorted_unique
+from springtide.model.device import DeviceGrant, DeviceView, Inventory
+from springtide.model.device_columns import DeviceColumns
 from springtide.model.rejection import Rejection
 from springtide.vendors.ascend import topology
 from springtide.vendors.ascend.config import FAMILY_NAME, SOFT, ascend_chip
 from springtide.vendors.ascend.request import AscendPodRequest, needs_pairs
+
+_BONUS_SCALE: Final = 10.0
 
 
 class AscendFit(StandardFit):
@@ -32,9 +38,10 @@ class AscendFit(StandardFit):
     def __init__(self, pod: StandardPodRequest) -> None:
         super().__init__(pod)
         self._is_soft = isinstance(pod, AscendPodRequest) and pod.is_soft
+        self.has_bonus = any(ascend_chip(each.chip).is_networked for each in pod.all_requests())
 
     def search(
-        self, request: ChipRequest, trial: DeviceTrial, order: list[int]
+        self, request: ChipRequest, trial: StandardTrial, order: list[int]
     ) -> list[int] | Rejection:
         if self._is_soft and any(trial.devices[position].mode != SOFT for position in order):
             return checks.node_mode(FAMILY_NAME, len(order))
@@ -50,15 +57,17 @@ class AscendFit(StandardFit):
             FAMILY_NAME, rejected, picked=len(picked), total=request.count, tells_none=True
         )
 
-    def select(self, request: ChipRequest, trial: DeviceTrial, passing: Iterator[int]) -> list[int]:
+    def select(
+        self, request: ChipRequest, trial: StandardTrial, passing: Iterator[int]
+    ) -> list[int]:
         if request.count == 1 or not ascend_chip(request.chip).is_networked:
             return super().select(request, trial, passing)
         candidates = candidate_positions(request.chip.word, trial.inventory)
         if None in [trial.devices[position].network for position in candidates]:
             return super().select(request, trial, passing)
-        return topology.nearest(trial.devices, list(passing), request.count)
+        return nearest(trial.devices, list(passing), request.count)
 
-    def grant(self, request: ChipRequest, trial: DeviceTrial, position: int) -> DeviceGrant:
+    def grant(self, request: ChipRequest, trial: StandardTrial, position: int) -> DeviceGrant:
         grant = super().grant(request, trial, position)
         if self._is_soft:
             return grant
@@ -76,11 +85,41 @@ class AscendFit(StandardFit):
             results = _in_pairs(cells, request, results.codes, accepts)
         if self._is_soft:
             is_hard = lookup_table([mode != SOFT for mode in cells.columns.modes.values])
-            rejected: Bool = count_per_row(look_up(is_hard, cells.mode) & is_candidate) > 0
-            record_check(results.codes, rejected[:, None] & is_candidate, checks.NODE_MODE)
-            results.fits[rejected] = False
-            results.is_exact[rejected] = True
+            reject_mode(results, look_up(is_hard, cells.mode), is_candidate)
         return results
+
+    def scores(self, columns: DeviceColumns, rows: Rows, loads: Float32) -> Float32:
+        # HAMi 2.10 negates the bonus with the load, so that spread prefers the worse network.
+        if self.has_bonus and self.pod.node_policy == SPREAD and not self.pod.is_strict:
+            return self.bonuses(columns, rows) - loads
+        return super().scores(columns, rows, loads)
+
+    def constant_bonus(self, inventory: Inventory) -> float | None:
+        total = 0.0
+        by_word: dict[str, list[int]] = {}
+        for request in self.pod.all_requests():
+            if ascend_chip(request.chip).is_networked:
+                by_word.setdefault(request.chip.word, []).append(request.count)
+        for word, counts in by_word.items():
+            networks = {
+                inventory.devices[position].network
+                for position in candidate_positions(word, inventory)
+            }
+            if networks == {None} or not networks:
+                continue
+            if None in networks or (len(networks) > 1 and max(counts) > 1):
+                return None
+            total += len(counts)
+        return _BONUS_SCALE * total
+
+    def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
+        by_word: dict[str, list[list[int]]] = {}
+        for request, positions in zip(self.pod.all_requests(), chosen, strict=True):
+            if ascend_chip(request.chip).is_networked:
+                by_word.setdefault(request.chip.word, []).append(positions)
+        return _BONUS_SCALE * sum(
+            locality(view.inventory.devices, each) for each in by_word.values()
+        )
 
 
 def _in_pairs(

@@ -1,4 +1,4 @@
-"""Chooses chips by module or network.
+"""Chooses chips by module.
 
 Modules follow the registered index: chips 0 and 1, 2 and 3, and so on.
 """
@@ -22,27 +22,6 @@ def whole_modules(devices: Sequence[Device], collected: Sequence[int], count: in
         if len(taken) < count and len(module) == _MODULE_SIZE:
             taken += module
     return taken
-
-
-def nearest(devices: Sequence[Device], collected: Sequence[int], count: int) -> list[int]:
-    """Choose `count` chips, from the networks with the most candidates first.
-
-    Ties go to the lower network ID. A single chip is simply the first candidate.
-    """
-    if count == 1 or len(collected) == count:
-        return list(collected[:count])
-    networks: dict[int, list[int]] = {}
-    for position in collected:
-        network = devices[position].network
-        assert network is not None, "chips are chosen by network only if all of them are in one"
-        networks.setdefault(network, []).append(position)
-    ordered = sorted(networks.items(), key=lambda item: (-len(item[1]), item[0]))
-    return [position for _, found in ordered for position in found][:count]
-
-
-def closeness(networks: Sequence[int | None]) -> float:
-    """Return the fraction of chips in the most frequent network."""
-    return max(networks.count(network) for network in networks) / len(networks)
 
 
 @lru_cache(maxsize=INVENTORIES_MAX)

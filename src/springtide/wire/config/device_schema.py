@@ -96,6 +96,12 @@ class DeviceEntry(
             "Number of the fast network: one value for all, or one a device.", maxItems=DEVICES_MAX
         ),
     ] = ()
+    attributes: Annotated[
+        dict[str, str],
+        field_meta(
+            "Vendor properties: instanceType for AWS Neuron, profile IDs by name for Enflame DRS."
+        ),
+    ] = {}
     mig_geometries: Annotated[
         tuple[GeometryEntry, ...],
         field_meta("The instance shapes of mode mig.", maxItems=SHAPES_MAX),

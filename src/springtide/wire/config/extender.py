@@ -84,6 +84,7 @@ class ExtenderDocument(Strict, frozen=True, kw_only=True):
     tls: TlsEntry = TlsEntry()
     access: AccessEntry = AccessEntry()
     enable_ascend: bool | None = None
+    enable_iluvatar: bool | None = None
     legacy_metrics: bool = False
     scheduler_name: str = ""
     force_overwrite_default_scheduler: bool = True

@@ -132,6 +132,7 @@ def _group_key(device: Device) -> tuple[object, ...]:
         device.mode,
         device.mig_profiles,
         device.network is None,
+        device.attributes,
     )
 
 
@@ -152,6 +153,8 @@ def _fields(family: str, run: Sequence[Device]) -> Iterator[tuple[str, Any]]:
     yield "numa", _collapse([each.numa if has_known_numa(each) else UNKNOWN for each in run])
     if first.network is not None:
         yield "network", _collapse([each.network or 0 for each in run])
+    if first.attributes:
+        yield "attributes", dict(first.attributes)
     if first.mig_profiles:
         yield "migGeometries", [_geometry(each) for each in first.mig_profiles]
     if any(each.links for each in run):

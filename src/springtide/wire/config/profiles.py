@@ -301,6 +301,7 @@ def _expand(entry: DeviceEntry, *, first: int) -> list[Device]:
                 mig_profiles=profiles,
                 links=_links(entry, position, first=first),
                 network=_at(entry.network, position),
+                attributes=tuple(sorted(entry.attributes.items())),
             ),
             _at(entry.numa, position) or 0,
         )

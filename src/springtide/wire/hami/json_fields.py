@@ -37,6 +37,17 @@ class JsonFields:
         value = self._value(name)
         return "" if value is None else self._checked(name, value, str)
 
+    def as_text(self, name: str) -> str:
+        """Return a free-form string or integer as a string, and anything else as an empty one."""
+        value, number = self._value(name), self.whole_or_none(name)
+        return value if isinstance(value, str) else "" if number is None else str(number)
+
+    def texts(self, name: str) -> tuple[tuple[str, str], ...]:
+        """Return an object of strings as sorted pairs, preserving the case of its keys."""
+        fields, value = self.nested(name), self._value(name)
+        keys = sorted(value) if isinstance(value, dict) else []
+        return tuple((key, fields.text(key)) for key in keys)
+
     def flag(self, name: str) -> bool:
         value = self._value(name)
         return False if value is None else self._checked(name, value, bool)

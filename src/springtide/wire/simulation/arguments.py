@@ -1,15 +1,18 @@
 """Decodes simulated filter requests: `ExtenderArgs` with a pod and full Node objects.
 
-Nodes stay raw, because feasible ones are echoed byte for byte; only their metadata is decoded. Keys
-are case-insensitive, with a single-pass fast path for Go's spelling.
+Nodes stay raw, because feasible ones are echoed byte for byte; only their metadata and, for
+devices that need it, their capacity are decoded. Keys are
+case-insensitive, with a single-pass fast path for Go's spelling.
 """
 
 from typing import Final
 
 import msgspec
 
+from springtide.base import quantity
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.resources import Resources
 from springtide.wire.errors import DocumentError, MalformedObjectError
 from springtide.wire.extender import go_json as reading
 from springtide.wire.extender.json_scanner import Buffer
@@ -18,6 +21,8 @@ from springtide.wire.k8s import DecodeCache, decode_pod
 ABSENT: Final = msgspec.Raw()
 HEAD_BYTES: Final = 4 << 10
 """The fast path looks for a node's metadata within this prefix."""
+_ANNOTATED_DOMAINS: Final = ("nvidia.com/", "huawei.com/")
+"""These vendors register in annotations, so their pods can skip the nodes' status."""
 _NEXT: Final = b'},"spec":'
 
 
@@ -60,6 +65,15 @@ class _Node(msgspec.Struct, frozen=True, gc=False):
     metadata: _Metadata = _Metadata()
 
 
+class _Status(msgspec.Struct, frozen=True, gc=False):
+    capacity: dict[str, str | int | float] | None = None
+
+
+class _WholeNode(_Node, frozen=True):
+    status: _Status | None = None
+
+
+_WHOLE_NODE: Final = msgspec.json.Decoder(_WholeNode)
 _QUICK: Final = msgspec.json.Decoder(_Arguments)
 _NODE: Final = msgspec.json.Decoder(_Node)
 
@@ -68,14 +82,23 @@ def read_filter_request(
     data: Buffer, parts: DecodeCache, *, nodes_max: int
 ) -> SimulatedFilterRequest:
     """Decode a request, or raise MalformedRequestError or InvalidRequestError."""
-    pod, objects = _split(data)
+    raw_pod, objects = _split(data)
     if len(objects) > nodes_max:
         raise InvalidRequestError(
             f"Nodes has {len(objects)} nodes, at most {nodes_max} are taken at once"
         )
-    nodes = tuple(_node(each, index) for index, each in enumerate(objects))
+    pod = _pod(raw_pod, parts)
+    with_capacity = any(
+        _may_count_devices(name)
+        for container in pod.spec.init_containers + pod.spec.containers
+        for name, _ in container.limits + container.requests
+    )
+    nodes = tuple(
+        read_node(each, f"Nodes.items[{index}]", with_capacity=with_capacity)
+        for index, each in enumerate(objects)
+    )
     _require_unique_names(nodes)
-    return SimulatedFilterRequest(pod=_pod(pod, parts), nodes=nodes, objects=objects)
+    return SimulatedFilterRequest(pod=pod, nodes=nodes, objects=objects)
 
 
 def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
@@ -99,11 +122,11 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
     return _NODE.decode(raw).metadata
 
 
-def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
-    """Decode a node's name, labels and annotations, or raise MalformedRequestError."""
+def read_node(raw: msgspec.Raw | bytes, where: str, *, with_capacity: bool = True) -> Node:
+    """Decode a node's metadata and device capacity, or raise MalformedRequestError."""
     try:
-        metadata = _metadata(raw)
-    except reading.DECODE_ERRORS as error:
+        metadata, capacity = _metadata_and_capacity(raw) if with_capacity else (_metadata(raw), ())
+    except (quantity.MalformedQuantityError, *reading.DECODE_ERRORS) as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
     if not metadata.name:
         raise InvalidRequestError(f"{where} has no name: give it one in metadata.name")
@@ -111,6 +134,7 @@ def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
         name=metadata.name,
         labels=metadata.labels or {},
         annotations=metadata.annotations or {},
+        capacity=capacity,
     )
 
 
@@ -149,8 +173,15 @@ def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Ra
     return members["pod"], items or ()
 
 
-def _node(raw: msgspec.Raw, index: int) -> Node:
-    return read_node(raw, f"Nodes.items[{index}]")
+def _may_count_devices(resource: str) -> bool:
+    return "/" in resource and not resource.startswith(_ANNOTATED_DOMAINS)
+
+
+def _metadata_and_capacity(raw: msgspec.Raw | bytes) -> tuple[_Metadata, Resources]:
+    node = _WHOLE_NODE.decode(raw)
+    capacity = (node.status.capacity if node.status else None) or {}
+    names = sorted(filter(_may_count_devices, capacity))
+    return node.metadata, tuple([(name, quantity.parse(str(capacity[name]))) for name in names])
 
 
 def _pod(raw: msgspec.Raw, parts: DecodeCache) -> Pod:

@@ -1,7 +1,8 @@
 """Topology-aware chip selection."""
 
+from springtide.engine.devices.networks import closeness, nearest
 from springtide.model.device import Inventory
-from springtide.vendors.ascend.topology import closeness, nearest, partners, whole_modules
+from springtide.vendors.ascend.topology import partners, whole_modules
 from tests.support.builders.ascend import chip, chips
 
 

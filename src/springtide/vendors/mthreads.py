@@ -1,0 +1,112 @@
+"""Moore Threads GPUs: one share of a fixed size, or several whole devices."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.engine.devices.family import (
+    AdmissionAdditions,
+)
+from springtide.engine.devices.requests import (
+    effective_quantity,
+    with_amount,
+)
+from springtide.engine.devices.standard import StandardFamily
+from springtide.engine.devices.standard_checks import (
+    STANDARD_CHECKS,
+    SameDeviceCheck,
+)
+from springtide.engine.devices.standard_fit import IndexedFit, granted_indexes
+from springtide.engine.devices.standard_request import (
+    ChipConfig,
+    ChipRequest,
+)
+from springtide.model.device import (
+    Allocation,
+)
+from springtide.model.pod import Container, Pod
+from springtide.model.rejection import Rejection
+from springtide.model.resources import lookup
+from springtide.wire.hami.codec import (
+    CapacityReader,
+    HamiCodec,
+    unix_ns,
+)
+
+_DEVICE_CORES: Final = 16
+_MEMORY_SIZES: Final = [2, 4, 8, 16, 32, 64, 96]
+_INDEX: Final = "mthreads.com/gpu-index"
+_NODE: Final = "mthreads.com/predicate-node"
+_TIME: Final = "mthreads.com/predicate-time"
+
+
+class MooreThreadsFit(IndexedFit):
+    device_checks = (*STANDARD_CHECKS, SameDeviceCheck)
+
+
+class MooreThreadsGpu(StandardFamily):
+    """The memory and core resources are totals over all requested devices."""
+
+    name = "Mthreads"
+    title = "Moore Threads GPU"
+    section = "mthreads"
+    chips = (
+        ChipConfig(
+            word=name,
+            count_name="mthreads.com/vgpu",
+            memory_name="mthreads.com/sgpu-memory",
+            cores_name="mthreads.com/sgpu-core",
+            memory_factor=512,
+        ),
+    )
+    reader = CapacityReader("mthreads", slots=100, cores=_DEVICE_CORES)
+    lock = None
+    codec = HamiCodec("hami.io/mthreads-vgpu-devices", has_work_list=False)
+    id_keys = ("mthreads.ai/use-gpuuuid", "mthreads.ai/nouse-gpuuuid")
+    output_keys = (_INDEX, _NODE, _TIME)
+    fit = MooreThreadsFit
+
+    def claims(self, container: Container, chip: ChipConfig) -> bool:
+        return effective_quantity(container, chip.count_name) is not None
+
+    def mutate(
+        self, container: Container, chip: ChipConfig, options: Mapping[str, str]
+    ) -> Container | Rejection:
+        count = _count(container, chip)
+        if count <= 0:
+            return self.reject(f"{chip.count_name} must be greater than 0")
+        memory = lookup(container.limits, chip.memory_name)
+        if count > 1 or memory is None:
+            container = with_amount(container, chip.cores_name, count * _DEVICE_CORES)
+            return with_amount(container, chip.memory_name, count * _MEMORY_SIZES[-1])
+        if memory.as_int64() in _MEMORY_SIZES:
+            return container
+        return self.reject(
+            f"sGPU memory request value is invalid, valid values are {_MEMORY_SIZES}"
+        )
+
+    def extra_additions(self, pod: Pod, claimed: Sequence[Container]) -> AdmissionAdditions:
+        counts = (_count(each, self.chips[0]) for each in claimed)
+        keyed = [("mthreads.com/request-gpu-num", str(count)) for count in counts if count > 1]
+        return AdmissionAdditions(annotations=tuple(keyed[-1:]))
+
+    def parse_request(
+        self, container: Container, chip: ChipConfig
+    ) -> ChipRequest | Rejection | None:
+        total = super().parse_request(container, chip)
+        if not isinstance(total, ChipRequest):
+            return total
+        count = total.count
+        return replace(total, memory_mib=total.memory_mib // count, cores=total.cores // count)
+
+    def extra_annotations(
+        self, chip: ChipConfig, allocation: Allocation, at_s: int | None
+    ) -> Mapping[str, str]:
+        *_, last = filter(None, allocation.containers)
+        return {_INDEX: granted_indexes(last), _NODE: allocation.node, **unix_ns(_TIME, at_s)}
+
+
+def _count(container: Container, chip: ChipConfig) -> int:
+    quantity = effective_quantity(container, chip.count_name)
+    return 0 if quantity is None else quantity.value()
