@@ -10,6 +10,7 @@ determines which nodes are registered.
 
 import gzip
 import json
+from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
@@ -29,7 +30,7 @@ from springtide.model.rejection import Rejection
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.pods import to_pod
 from tools.replay.hami_comparison import Comparison
-from tools.replay.hami_defects import allowing_defects, hardware_difference
+from tools.replay.hami_defects import allowing_defects, hardware_difference, request_difference
 from tools.replay.hami_families import Json, has_random_groups, recorded_families
 from tools.replay.hami_format import allocations_of, is_allocation, schema_pod
 from tools.replay.hami_nodes import Nodes
@@ -111,8 +112,8 @@ class PlacementReplay:
             self.kinds,
             self.state,
             report=report,
-            excuse=hardware_difference(scenario),
         )
+        self.compare.excuse = self._hardware = hardware_difference(scenario)
         self._is_by_chance = has_random_groups(scenario)
         self.nodes = Nodes(
             self.kinds, self.state, flags=flags, report=report, expect=self.compare.expect
@@ -134,19 +135,32 @@ class PlacementReplay:
 
     def performed(self, step: Json) -> list[str]:
         """Run a step and return its differences. A skipped step adopts HAMi's result."""
-        before = self.report.skipped.total()
+        before = self.report.skipped.copy()
+        self.compare.excuse = self._request_difference(step) or self._hardware
         self.compare.found = []
         try:
             found = self._perform(step)
         except KnownDifferenceError as rule:
             if self.compare.found and not self._is_by_chance:
                 return self.compare.found
-            self.report.skipped[str(rule)] += 1
+            self.report.skipped = before + Counter([str(rule)])
             self._adopt(step)
             return []
-        if not found and self.report.skipped.total() == before:
-            self.report.equal += 1
+        # A step counts once, under the first rule that applies to it.
+        rules = list(self.report.skipped - before)
+        self.report.skipped = before + Counter(rules[:1])
+        self.report.equal += not found and not rules
         return found
+
+    def _request_difference(self, step: Json) -> str:
+        if step["do"] not in {"schedule", "simulate", "retry"}:
+            return ""
+        pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._decoded(step["pod"])
+        if pod is None:
+            return ""
+        return (
+            "terminating" if pod.is_terminating else request_difference(pod, self.scenario["flags"])
+        )
 
     def _perform(self, step: Json) -> list[str]:
         performers: dict[str, Callable[[Json, Json], None]] = {
@@ -166,7 +180,7 @@ class PlacementReplay:
         }
         outcomes = [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
         self.compare.is_any_order = len(outcomes) > 1 and self._is_by_chance
-        answers: dict[object, list[list[str]]] = {}
+        answers: list[list[str]] = []
         for outcome in outcomes:
             if outcome["result"] == "panic":
                 raise KnownDifferenceError("crash")
@@ -178,8 +192,8 @@ class PlacementReplay:
             if "usage" in outcome:
                 self.compare.usage(outcome["usage"])
                 self.compare.quotas(outcome["quota"])
-            answers.setdefault(outcome.get("node"), []).append(self.compare.found)
-        return [text for found in answers.values() for text in self._judged(found)]
+            answers.append(self.compare.found)
+        return self._judged(answers)
 
     def _judged(self, answers: list[list[str]]) -> list[str]:
         """Combine the differences from several recorded outcomes.
@@ -362,6 +376,8 @@ class PlacementReplay:
             self._store(pod, outcome["annotations"], step, step["node"])
         elif pod is not None and step["node"] not in self.nodes.raw:
             self.state.untrack(pod.uid)
+        elif pod is not None and outcome.get("annotations"):
+            self.state.track(pod)
         self.report.skipped["bind"] += 1
 
     def _quota_step(self, step: Json, outcome: Json) -> None:
@@ -420,8 +436,6 @@ class PlacementReplay:
             return answer
         if recorded.get("allowed"):
             self.compare.admission(pod, answer.spec, recorded)
-            added = recorded.get("annotations", {})
-            answer = structs.replace(answer, annotations={**answer.annotations, **added})
         return quota_denial(answer, self.families, quotas=self.state.ledger.quotas) or answer
 
     def _decoded(self, pod: Json) -> Pod:

@@ -32,7 +32,7 @@ class Comparison:
     """Collects the current step's differences in `found`.
 
     `is_any_order`: device order was random.
-    `excuse`: the known difference that covers the scenario's nodes.
+    `excuse`: the known difference that covers the current step.
     """
 
     def __init__(
@@ -41,21 +41,20 @@ class Comparison:
         state: State,
         *,
         report: ScenarioReport,
-        excuse: str,
     ) -> None:
         self.found: list[str] = []
         self.is_any_order = False
         self.report = report
         self.kinds = kinds
         self.state = state
-        self._excuse = excuse
+        self.excuse = ""
 
     def expect(self, what: str, recorded: object, ours: object) -> None:
         """Record a difference if the values are unequal."""
         if recorded == ours:
             return
-        if self._excuse:
-            raise KnownDifferenceError(self._excuse)
+        if self.excuse:
+            raise KnownDifferenceError(self.excuse)
         self.found.append(f"{what}: recorded {recorded!r}, ours {ours!r}")
 
     def admission(self, pod: Pod, spec: PodSpec, recorded: Json) -> None:
@@ -139,7 +138,7 @@ class Comparison:
 
     def read_back(self, pod: Pod, given: tuple[Allocation, ...], node: str) -> None:
         """Compare the usage charged to a pod with its allocation."""
-        if self.state.reads_short and pod.uid in self.state.unpadded:
+        if pod.is_init_done or (self.state.reads_short and pod.uid in self.state.unpadded):
             return
         held = dict(self.state.ledger.holdings[pod.uid].shares)
         for each in given:

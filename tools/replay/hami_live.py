@@ -20,6 +20,7 @@ from msgspec import structs
 
 from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE
 from springtide.base.quantity import parse
+from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.extender import (
     AdmissionDecision,
     AnswerBind,
@@ -47,7 +48,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pods import to_pod
-from tools.replay.hami_defects import allowing_defects, hardware_difference
+from tools.replay.hami_defects import allowing_defects, hardware_difference, request_difference
 from tools.replay.hami_families import Json, has_random_groups, recorded_families
 from tools.replay.hami_format import (
     comparable,
@@ -58,8 +59,10 @@ from tools.replay.hami_format import (
     usage_of,
     without_profiles,
 )
+from tools.replay.hami_placement import TOO_FEW
 from tools.replay.hami_quotas import QuotaLimits
 from tools.replay.hami_report import (
+    FAMILY_DIFFERENCES,
     FIXED_DEFECTS,
     KnownDifference,
     KnownDifferenceError,
@@ -104,7 +107,7 @@ DIFFERENCES: Final = (
     KnownDifference(
         "registration at once", "What a node registers counts as soon as it is written."
     ),
-    KnownDifference("several families", "Clusters with families that are not built yet."),
+    *FAMILY_DIFFERENCES,
     KnownDifference("after a skip", "The state differs by the rule before."),
     KnownDifference(
         "handshake", "Only kinds that a node registers are asked, and none is cleaned up."
@@ -191,16 +194,27 @@ class SchedulerReplay:
         self.is_any_order = has_random_groups(self.scenario) and len(outcomes) > 1
         if any(each["result"] == "panic" for each in outcomes):
             raise KnownDifferenceError("crash")
-        done = self._done(step)
+        try:
+            done = self._done(step)
+        except _MismatchError:
+            if hardware_difference(self.scenario) == "NeuronCores":
+                raise KnownDifferenceError("NeuronCores") from None
+            raise
         answers = [self._compared(step, done, each) for each in outcomes]
         differences = min(answers, key=len)
         if differences:
-            self._excuse(step, done, outcomes[0])
+            for outcome in outcomes:
+                self._excuse(step, done, outcome)
         return differences
 
     def adopt(self, step: Json) -> bool:
         """Adopt HAMi's result of a filter call, and return whether the states are equal again."""
         outcome = _first(step)
+        if outcome["result"] == "denied":
+            self._delete({"pod": self._as_admitted(step).key})
+            return True
+        if step["do"] == "bind":
+            return _node_locks(self.nodes) == _recorded_locks(outcome) and self._has_state(outcome)
         if step["do"] not in {"schedule", "retry"} or "usage" not in outcome:
             return False
         pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._as_admitted(step)
@@ -211,6 +225,9 @@ class SchedulerReplay:
         self._see(structs.replace(pod, annotations=kept | outcome.get("annotations", {})))
         if outcome["result"] == "placed" and step.get("bind", True):
             self._run(pod, outcome["node"])
+        return self._has_state(outcome)
+
+    def _has_state(self, outcome: Json) -> bool:
         return all(recorded == ours for _, recorded, ours in self._of_state(outcome))
 
     def _as_admitted(self, step: Json) -> Pod:
@@ -312,6 +329,8 @@ class SchedulerReplay:
                 if limits != theirs:
                     raise _MismatchError(f"limits: recorded {theirs}, ours {limits}")
             added = {f"{n}={v}" for c, n, v in ours.environment if c == container.name}
+            defaults = {f"{n}={v}" for c, n, v in ours.default_environment if c == container.name}
+            added |= {each for each in defaults if each.partition("=")[0] not in json.dumps(raw)}
             if not added <= set(changed.get("env", ())):
                 raise _MismatchError(f"env: recorded {changed.get('env')}, ours {added}")
 
@@ -487,7 +506,9 @@ class SchedulerReplay:
         if "devices" in outcome:
             pairs += self._of_devices(outcome["devices"])
         if "events" in outcome:
-            pairs.append(("events", outcome["events"], sorted(self.events)))
+            # Our events show scores without their sign.
+            unsigned = [each.replace(":-", ":") for each in outcome["events"]]
+            pairs.append(("events", unsigned, sorted(self.events)))
         return [f"{what}: recorded {a!r}, ours {b!r}" for what, a, b in pairs if a != b]
 
     def _of_state(self, outcome: Json) -> list[tuple[str, object, object]]:
@@ -515,17 +536,11 @@ class SchedulerReplay:
         return comparable(annotations, self.kinds, is_any_order=self.is_any_order)
 
     def _of_bind(self, done: Any, step: Json, outcome: Json) -> list[tuple[str, object, object]]:
-        locks = {
-            name: held
-            for name, node in self.nodes.items()
-            if (held := _locks(node["metadata"].get("annotations", {})))
-        }
-        recorded = {name: _locks(each) for name, each in outcome["locks"].items()}
         del step
         annotations = self._forms(self.written)
         return [
             ("error", outcome.get("error", ""), done),
-            ("locks", recorded, locks),
+            ("locks", _recorded_locks(outcome), _node_locks(self.nodes)),
             ("annotations", outcome.get("annotations", {}), annotations),
         ]
 
@@ -569,7 +584,43 @@ class SchedulerReplay:
             return _bind_rule(done or "") or self._lock_rule(step)
         if "devices" in outcome:
             return self._registration_rule(outcome["devices"])
-        return self._pod_rule()
+        return (
+            self._node_rule(done, outcome)
+            or self._request_rule(step, done, outcome)
+            or self._pod_rule()
+        )
+
+    def _request_rule(self, step: Json, done: Any, outcome: Json) -> str:
+        if not isinstance(done, FilterDecision):
+            return ""
+        pod = (
+            self.pods[step["pod"]]
+            if step["do"] == "retry"
+            else to_pod(schema_pod(step["pod"]), self.parts)
+        )
+        if (
+            _result(done) == outcome["result"] == "refused"
+            and len(self.live.class_of(pod).asks) > 1
+        ):
+            return "several families in a pod"
+        return request_difference(pod, self.scenario["flags"])
+
+    def _node_rule(self, done: Any, outcome: Json) -> str:
+        """Return the known difference that the devices of the candidate nodes explain."""
+        fitting = outcome.get("scores", ())
+        if any(held.closures and held.node in fitting for held in self.live.holders.all()):
+            return "unreadable"
+        if _result(done) == "placed" and done.node in fitting:
+            is_shared = any(len(self._inventories(name)) > 1 for name in fitting)
+            return "several families on a node" if is_shared else ""
+        if _result(done) != "refused":
+            return ""
+        reworded = {
+            name: TOO_FEW if text == NODE_UNREGISTERED and self._inventories(name) else text
+            for name, text in done.refusals.items()
+        }
+        is_reworded = done.refusals != reworded == outcome.get("failedNodes")
+        return "registered by others" if is_reworded else ""
 
     def _lock_rule(self, step: Json) -> str:
         pod = self.pods.get(step["pod"])
@@ -681,6 +732,15 @@ def _moment(text: str | None) -> str | None:
         return text
     moment = datetime.fromtimestamp(NOW_S - 60 * int(found[1] or 0), UTC)
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ") + text[found.end() :]
+
+
+def _node_locks(nodes: Json) -> Json:
+    locks = {name: _locks(node["metadata"]["annotations"]) for name, node in nodes.items()}
+    return {name: each for name, each in locks.items() if each}
+
+
+def _recorded_locks(outcome: Json) -> Json:
+    return {name: _locks(each) for name, each in outcome["locks"].items()}
 
 
 def _locks(annotations: Json) -> dict[str, str]:

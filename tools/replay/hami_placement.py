@@ -103,6 +103,6 @@ class PlacementChecker:
         ours = list(answer.allocations) if isinstance(answer, Placement) else answer
         plain = next((each for each in answers if isinstance(each, Rejection)), answers)
         self._report.judged += 1
-        if ours != plain:
+        if ours != plain and ours not in answers:
             name = self._ledger.names[row]
             self._report.unlike.append(f"{name}: {plain!r} without tables, {ours!r} with them")

@@ -20,6 +20,15 @@ FIXED_DEFECTS: Final = (
         "spread and NPU networks", "One network is preferred; HAMi's spread avoids it."
     ),
 )
+FAMILY_DIFFERENCES: Final = (
+    KnownDifference("several families on a node", "Each family scores its own devices."),
+    KnownDifference("several families in a pod", "Any rejecting family may give the reason."),
+    KnownDifference("registered by others", "Nodes register per family; HAMi reports too few."),
+    KnownDifference("Kunlunxin boards", "Devices after the eighth form further boards."),
+    KnownDifference("vXPU slots", "The registered number of slots is enforced."),
+    KnownDifference("NeuronCores", "Each node has its own number of cores per device."),
+    KnownDifference("Neuron runs", "A run consists of free devices that the pod allows."),
+)
 DIFFERENCES: Final = (
     KnownDifference("bind", "Node locks and bindings are a live matter."),
     KnownDifference("register loop", "When HAMi reads a registration again is a live matter."),
@@ -41,10 +50,7 @@ DIFFERENCES: Final = (
     ),
     KnownDifference("terminating", "A pod that is being deleted holds its cards until it is gone."),
     KnownDifference("init ended", "Ended init containers cost nothing, after a restart either."),
-    KnownDifference("several families on a node", "Each family scores its own devices."),
-    KnownDifference(
-        "registered by others", "A node registers family by family; HAMi says too few."
-    ),
+    *FAMILY_DIFFERENCES,
     KnownDifference("quota in a simulation", "A simulation depends on its call alone."),
     KnownDifference("after a skip", "HAMi's state cannot be taken over: ours has no words for it."),
 )

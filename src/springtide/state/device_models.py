@@ -13,7 +13,6 @@ from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, r
 from springtide.model.device_model import HAMI_MODEL, DeviceModel, DeviceModelOption
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
-from springtide.model.unsupported_vendors import HAMI_VENDOR_BY_RESOURCE
 from springtide.state.device_nodes import DeviceNodes
 from springtide.state.extenders.classification import classify_extenders
 from springtide.wire.documents import DecodedInput
@@ -119,11 +118,7 @@ class DeviceModelSelector:
 
     def _select_for_spec(self, spec: PodSpec) -> DeviceModel:
         names = self.device_resources(spec)
-        unsupported = frozenset(
-            name
-            for name in resource_names(spec) - names
-            if name in HAMI_VENDOR_BY_RESOURCE or name in self.managed
-        )
+        unsupported = (resource_names(spec) - names) & self.managed
         if self.option == "plain":
             return DeviceModel(is_plain=True, counted=names | unsupported)
         if not names or self.option == "hami" or self._requires_hami(spec, names):

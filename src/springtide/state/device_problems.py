@@ -8,13 +8,12 @@ from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
-from springtide.model.unsupported_vendors import HAMI_VENDOR_BY_RESOURCE, VOLCANO_VGPU
 from springtide.state.device_models import WEBHOOK_IGNORE, WEBHOOK_LABEL, DeviceModelSelector
 from springtide.wire.documents import DecodedInput
 
 NO_EXTENDER: Final = "The pod uses default-scheduler, which does not call HAMi's extender"
 
-_VENDORS: Final = {**HAMI_VENDOR_BY_RESOURCE, **dict.fromkeys(VOLCANO_VGPU.shared, VOLCANO_VGPU)}
+_VOLCANO_VGPU: Final = "volcano.sh/vgpu-"
 
 
 def device_problems(
@@ -23,12 +22,11 @@ def device_problems(
     """Yield the problems of the pods that a command evaluates, one for all pods that share it."""
     if selector.option == "plain":
         return
-    annotations = {key for node in found.nodes for key in node.annotations}
     messages: dict[PodSpec, str] = {}
     affected: dict[tuple[str, bool], list[str]] = defaultdict(list)
     for pod in pods:
         if pod.spec not in messages:
-            messages[pod.spec] = _unsupported_message(pod.spec, selector, annotations)
+            messages[pod.spec] = _unsupported_message(pod.spec, selector)
         if messages[pod.spec]:
             affected[messages[pod.spec], True].append(pod.key)
         if not selector.opts_out(pod) and (remedy := webhook_remedy(pod, selector)):
@@ -76,34 +74,20 @@ def webhook_remedy(pod: Pod, selector: DeviceModelSelector) -> str:
     )
 
 
-def _unsupported_message(
-    spec: PodSpec, selector: DeviceModelSelector, node_annotations: set[str]
-) -> str:
+def _unsupported_message(spec: PodSpec, selector: DeviceModelSelector) -> str:
     requested = {name for name, amount in pod_requests(spec).items() if amount}
     names = [
         name
         for name in sorted(requested - selector.device_resources(spec))
-        if _is_unsupported(name, spec, selector, node_annotations)
+        if name.startswith(_VOLCANO_VGPU)
+        or (name in selector.managed and selector.calls_hami(spec))
     ]
     if not names:
         return ""
-    vendors = " and ".join(sorted({_VENDORS[name].name for name in names if name in _VENDORS}))
+    is_volcano = any(name.startswith(_VOLCANO_VGPU) for name in names)
+    vendor = "Volcano vGPU" if is_volcano else "These HAMi"
     return (
-        f"{vendors or 'These HAMi'} devices are not supported: requests for {', '.join(names)} were "
+        f"{vendor} devices are not supported: requests for {', '.join(names)} were "
         "only counted against each node's allocatable, so the result may be wrong. Check the pod's "
         "scheduling events, or pass --device-model plain to accept counting."
-    )
-
-
-def _is_unsupported(
-    name: str, spec: PodSpec, selector: DeviceModelSelector, node_annotations: set[str]
-) -> bool:
-    vendor = _VENDORS.get(name)
-    if vendor is None:
-        return name in selector.managed and selector.calls_hami(spec)
-    return (
-        name in vendor.shared
-        or selector.option == "hami"
-        or selector.calls_hami(spec)
-        or not node_annotations.isdisjoint(vendor.registrations)
     )

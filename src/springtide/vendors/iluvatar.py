@@ -63,4 +63,4 @@ class IluvatarGpu(StandardFamily):
     def extra_additions(self, pod: Pod, claimed: Sequence[Container]) -> AdmissionAdditions:
         # The vendor's runtime reads this spelling.
         names = tuple((each.name, "SOL_CONTINER_NAME", each.name) for each in claimed if each.name)
-        return AdmissionAdditions(environment=names)
+        return AdmissionAdditions(default_environment=names)

@@ -4,6 +4,7 @@ The dies of one card (AIC) share a `network`, and a pod's dies come from as few 
 """
 
 from collections.abc import Iterator
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -39,14 +40,23 @@ from springtide.wire.hami.json_fields import elements, parse
 def _decode(text: str) -> list[Device]:
     devices = register.decode(text)
     infos = [each.nested("custominfo") for each in elements(parse(text) or [], "")]
-    cards = [
-        each.as_text("AIC") if each.as_text("DeviceStrategy") == "die" else "" for each in infos
-    ]
-    numbers = {card: number for number, card in enumerate(sorted(set(cards) - {""}))}
-    return [
-        replace(device, cores=PERCENT, network=numbers.get(card))
-        for device, card in zip(devices, cards, strict=True)
-    ]
+    cards = sorted({each.as_text("AIC") for each in infos} - {""})
+    found = []
+    for device, info in zip(devices, infos, strict=True):
+        card, strategy = info.as_text("AIC"), info.as_text("DeviceStrategy")
+        network = cards.index(card) if card else None
+        attributes = (("strategy", strategy),) if card and strategy != "die" else ()
+        found.append(replace(device, cores=PERCENT, network=network, attributes=attributes))
+    return found
+
+
+def _is_die(device: Device) -> bool:
+    return device.network is not None and not device.attributes
+
+
+def _has_dies(trial: StandardTrial) -> bool:
+    """As in HAMi, the least preferred device decides for the whole node."""
+    return _is_die(trial.devices[trial.listed[0] if trial.listed else 0])
 
 
 class IdleCardCheck(ScalarCheck):
@@ -58,7 +68,7 @@ class IdleCardCheck(ScalarCheck):
     def scalar(self, trial: StandardTrial, position: int) -> int:
         card = trial.devices[position].network
         busy = (each.network for each, used in zip(trial.devices, trial.slots, strict=True) if used)
-        return checks.MUTEX_TAKEN if card is not None and card in busy else 0
+        return checks.MUTEX_TAKEN if card is not None and _has_dies(trial) and card in busy else 0
 
 
 class VastaiFit(StandardFit):
@@ -68,17 +78,21 @@ class VastaiFit(StandardFit):
     def select(
         self, request: ChipRequest, trial: StandardTrial, passing: Iterator[int]
     ) -> list[int]:
+        if not _has_dies(trial):
+            return super().select(request, trial, passing)
         return nearest(trial.devices, list(passing), request.count)
 
     def constant_bonus(self, inventory: Inventory) -> float | None:
         cards = {device.network for device in inventory.devices}
         requests = self.pod.all_requests()
-        if None not in cards and all(request.count == 1 for request in requests):
+        if all(map(_is_die, inventory.devices)) and all(request.count == 1 for request in requests):
             return len(requests)
         return 0.0 if cards == {None} else None
 
     def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
-        return locality(view.inventory.devices, chosen)
+        devices = view.inventory.devices
+        has_cards = any(devices[each].attribute("strategy") for each in chain(*chosen))
+        return 0.0 if has_cards else locality(devices, chosen)
 
 
 class VastaiVa(StandardFamily):

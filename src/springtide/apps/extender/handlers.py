@@ -260,6 +260,8 @@ def _encode_review(
         admission.patch_resources(patch, before=creation.pod.spec, after=admitted.spec)
     if admitted.environment:
         admission.add_environment(patch, creation.pod.spec, admitted.environment)
+    if defaults := admitted.default_environment:
+        admission.add_environment(patch, creation.pod.spec, defaults, overrides=False)
     for key, value in admitted.annotations:
         patch.set(("metadata", "annotations", key), value)
     if admitted.runtime_class:

@@ -30,12 +30,12 @@ from springtide.edge.cluster import (
     Updated,
 )
 from springtide.edge.json_log import Log, log_exception
+from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.extender import Commands, DeviceScheduler
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.quotas import NamespaceQuota
-from springtide.model.unsupported_vendors import HAMI_VENDORS
 from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
 from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
@@ -54,18 +54,24 @@ class NodeWarnings:
     def __init__(self, live: DeviceScheduler, log: Log) -> None:
         self._stock = live.stock
         self._log = log
-        families = live.families.values()
-        self._supported = {each.source for f in families for each in f.registrations()}
+        self._disabled = {
+            family.reader.key(chip.word): family
+            for family in live.families.values()
+            if isinstance(family, StandardFamily) and not family.chips
+            for chip in type(family).chips
+        }
         self._logged: dict[str, set[tuple[str, str]]] = {}
 
     def node_seen(self, node: Node) -> None:
         """Log the problems that the node did not have before."""
         problems = {("registration_unreadable", each) for each in self._stock.errors(node.name)}
         problems |= {
-            ("unsupported_devices", f"{key}: Springtide cannot allocate {vendor.name} devices")
-            for vendor in HAMI_VENDORS
-            for key in vendor.registrations
-            if key in node.annotations and key not in self._supported
+            (
+                "unsupported_devices",
+                f"{key}: {family.title} devices are disabled; configure the {family.section} section",
+            )
+            for key, family in self._disabled.items()
+            if key in node.annotations
         }
         for event, message in sorted(problems - self._logged.pop(node.name, set())):
             self._log(event, is_fault=True, node=node.name, message=message)

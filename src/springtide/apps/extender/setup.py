@@ -18,7 +18,7 @@ from springtide.engine.devices.config import DeviceConfigError
 from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
 from springtide.engine.extender.unsupported import configured_resources
 from springtide.runtime.leader_election import LeaderElectionConfig
-from springtide.state.registry import PlacementPolicies, build_families
+from springtide.state.registry import PlacementPolicies, build_families, default_device_config
 from springtide.wire import yaml
 from springtide.wire.config.extender import BY_SCHEDULER, ExtenderDocument, parse_timeouts
 from springtide.wire.errors import DocumentError
@@ -84,7 +84,7 @@ def build_scheduler(
         utc_offset_s=whereabouts.utc_offset_s,
         leaves_choice=document.node_choice == BY_SCHEDULER,
         evicts=document.preemption.evict,
-        unsupported_resources=configured_resources(config),
+        unsupported_resources=configured_resources(config, default_device_config()),
     )
     return DeviceScheduler(known, settings)
 

@@ -136,6 +136,8 @@ class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
 
     is_taken: bool = False
     environment: tuple[tuple[str, str, str], ...] = ()
+    default_environment: tuple[tuple[str, str, str], ...] = ()
+    """Variables that are added only to containers that do not set them."""
     runtime_class: str = ""
     annotations: tuple[tuple[str, str], ...] = ()
 

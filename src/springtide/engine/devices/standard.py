@@ -128,6 +128,8 @@ class StandardFamily:
     """The pod annotations that list the device types to use and to avoid."""
     pod_keys: Sequence[str] = ()
     """Further pod annotations that affect admission or placement."""
+    adds_options = False
+    """Whether `extra_additions` sets any of the `pod_keys`."""
     node_keys: Sequence[str] = ()
     """Further node annotations that affect the inventory."""
     node_labels: tuple[str, ...] = ()

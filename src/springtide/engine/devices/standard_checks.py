@@ -28,11 +28,13 @@ from springtide.model.device import DeviceGrant, DeviceView
 class StandardTrial(DeviceTrial):
     """A trial with the grants of the `earlier` containers, and the devices `accepted` so far."""
 
-    __slots__ = ("accepted", "earlier", "uses")
+    __slots__ = ("accepted", "earlier", "listed", "uses")
 
     def __init__(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> None:
         super().__init__(view, ranks)
         self.uses = view.uses
+        self.listed: list[int] | None = None
+        """The positions as last sorted, least preferred first. HAMi breaks later ties by this."""
         self.earlier: list[Grants] = []
         self.accepted: list[int] = []
 

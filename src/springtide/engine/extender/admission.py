@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE, RESERVED_AT
 from springtide.engine.devices.family import AdmissionAdditions, DeviceFamily
 from springtide.engine.extender.results import AdmissionDecision, SubmittedPod
@@ -45,7 +47,8 @@ def admit(
     mutated = admit_pod(pod, families)
     if isinstance(mutated, Rejection):
         return AdmissionDecision(is_allowed=False, code=INTERNAL_ERROR, message=mutated.text)
-    added = [family.additions(mutated) for family in families.values()]
+    unannotated = replace(mutated, annotations=pod.annotations)
+    added = [family.additions(unannotated) for family in families.values()]
     rejection = (
         _check_pod(submitted, mutated, settings, is_taken=any(each.is_taken for each in added))
         or _check_requests(mutated, families)
@@ -69,6 +72,7 @@ def _mutate(
         scheduler_name=settings.scheduler_name if is_taken else "",
         runtime_class="" if submitted.has_runtime_class else _runtime_class(added),
         environment=tuple(each for addition in added for each in addition.environment),
+        default_environment=tuple(each for item in added for each in item.default_environment),
         annotations=tuple(each for addition in added for each in addition.annotations),
     )
 

@@ -173,6 +173,9 @@ def _read(
     texts = kind.inputs(node)
     if texts == cached.texts:
         return
+    if kind.allows_empty and not kind.handshake:
+        # A valid registration is the only sign that this device plugin is alive.
+        cached.texts, cached.inventory = (), None
     pairs = zip(kind.annotations, texts, strict=False)
     own = {name: text for name, text in pairs if text is not None}
     result = family.inventory(replace(node, annotations=own))

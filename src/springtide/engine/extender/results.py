@@ -59,4 +59,6 @@ class AdmissionDecision(msgspec.Struct, frozen=True, kw_only=True):
     scheduler_name: str = ""
     runtime_class: str = ""
     environment: tuple[tuple[str, str, str], ...] = ()
+    default_environment: tuple[tuple[str, str, str], ...] = ()
+    """Variables that are added only to containers that do not set them."""
     annotations: tuple[tuple[str, str], ...] = ()

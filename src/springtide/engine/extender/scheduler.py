@@ -30,7 +30,7 @@ from springtide.engine.extender.reservations import LOOKUP, PodTracker
 from springtide.engine.extender.results import AdmissionDecision, FilterDecision, SubmittedPod
 from springtide.engine.extender.retries import PodRetries
 from springtide.engine.extender.settings import DeviceSchedulerSettings
-from springtide.engine.extender.unsupported import UnsupportedResources
+from springtide.engine.extender.unsupported import unsupported_error
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.device_classes import DeviceClassifier
 from springtide.engine.placement.policy import PolicyTable
@@ -79,7 +79,7 @@ class DeviceScheduler:
         self._filtering = DeviceFilter(families, self.choosing, self.tracking, offering=offering)
         self._classes = DeviceClassifier(families, self.ledger)
         self._limiting = QuotaCache(families)
-        self._unsupported = UnsupportedResources(settings.unsupported_resources, families)
+        self._unsupported = settings.unsupported_resources
         self.nominations = Nominations(self.holders)
         self._retries = PodRetries(self.choosing, self._classes, self.nominations)
         self.eviction_policy = EvictionPolicy(self.tracking, self.holders, settings)
@@ -166,7 +166,7 @@ class DeviceScheduler:
     def filter(self, pod: Pod, names: Sequence[str], *, now_s: float) -> FilterDecision:
         """Reserve devices on the best node or, with `leaves_choice`, list the feasible nodes."""
         pod_class = self.class_of(pod)
-        unsupported = self._unsupported.scheduling_error(pod)
+        unsupported = unsupported_error(pod, self._unsupported)
         if not pod_class.asks and pod_class.refusal is None and not unsupported:
             self.tracking.hear_of(pod, now_s=now_s)
             return FilterDecision(passes=True)
@@ -194,7 +194,7 @@ class DeviceScheduler:
     ) -> list[str]:
         """Return the nodes on which kube-scheduler may evict its victims, given by node and UID."""
         pod_class = self.class_of(pod)
-        if pod_class.refusal is not None or self._unsupported.scheduling_error(pod):
+        if pod_class.refusal is not None or unsupported_error(pod, self._unsupported):
             return []
         if not pod_class.asks:
             return list(victims)
@@ -261,7 +261,7 @@ class DeviceScheduler:
     def admit(self, submitted: SubmittedPod) -> AdmissionDecision:
         """Mutate or deny a pod."""
         quotas = self.ledger.quotas
-        unsupported = self._unsupported.admission_error(submitted.pod)
+        unsupported = unsupported_error(submitted.pod, self._unsupported)
         return admission.admit(
             submitted, self.families, self.settings, quotas=quotas, unsupported=unsupported
         )
@@ -308,7 +308,7 @@ class DeviceScheduler:
 
     def _prepare_bind(self, pod: Pod, node: str, *, has_devices: bool, now_s: float) -> str:
         """Return why a bind must not start; if empty, the pod's devices are reserved on the node."""
-        if unsupported := self._unsupported.scheduling_error(pod):
+        if unsupported := unsupported_error(pod, self._unsupported):
             return unsupported
         if self._queues.is_full(node):
             return f"too many pods wait for node {node} to be unlocked: node lock contention"

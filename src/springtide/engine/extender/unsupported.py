@@ -1,44 +1,18 @@
 """Detection of pods that request devices which this scheduler cannot allocate."""
 
-from collections.abc import Iterator, Mapping
-from typing import Final
+from collections.abc import Container, Iterator, Mapping
 
-from springtide.engine.devices.family import DeviceFamily
 from springtide.model.pod import Pod
-from springtide.model.unsupported_vendors import HAMI_VENDOR_BY_RESOURCE, HAMI_VENDORS
-
-_SUPPORTED_SECTIONS: Final = frozenset({"nvidia", "vnpus"})
-_SHARED: Final = {name: vendor.name for vendor in HAMI_VENDORS for name in vendor.shared}
-_WHOLE: Final = {name: vendor.name for vendor in HAMI_VENDORS for name in vendor.whole}
 
 
-class UnsupportedResources:
-    """The resources for which pods are rejected."""
-
-    def __init__(self, configured: Mapping[str, str], families: Mapping[str, DeviceFamily]) -> None:
-        supported = {name for family in families.values() for name in family.resource_names()}
-        vendors = {**configured, **_SHARED}
-        self._filtered = {name: vendors[name] for name in vendors.keys() - supported}
-        self._denied = {name: vendors[name] for name in configured.keys() - supported - set(_WHOLE)}
-
-    def scheduling_error(self, pod: Pod) -> str:
-        """Return why the pod must not be placed: kube-scheduler leaves these resources unchecked."""
-        return _error(pod, self._filtered)
-
-    def admission_error(self, pod: Pod) -> str:
-        """Return why the pod is denied. Whole devices are not: a stock device plugin serves them."""
-        return _error(pod, self._denied)
-
-
-def configured_resources(config: Mapping[str, object] | None) -> dict[str, str]:
-    """Return the vendor of each unsupported resource in HAMi's device configuration or its default."""
-    known = {name: vendor.name for name, vendor in HAMI_VENDOR_BY_RESOURCE.items()}
-    if config is None:
-        return known
+def configured_resources(
+    config: Mapping[str, object] | None, known_sections: Container[str]
+) -> dict[str, str]:
+    """Return the section of each resource that the device configuration has for unknown vendors."""
     return {
-        name: known.get(name, section)
-        for section, body in config.items()
-        if section not in _SUPPORTED_SECTIONS
+        name: section
+        for section, body in (config or {}).items()
+        if section not in known_sections
         for name in _resource_names(body)
     }
 
@@ -51,7 +25,8 @@ def _resource_names(section: object) -> Iterator[str]:
                     yield value
 
 
-def _error(pod: Pod, vendors: Mapping[str, str]) -> str:
+def unsupported_error(pod: Pod, vendors: Mapping[str, str]) -> str:
+    """Return why the pod must not be placed: kube-scheduler leaves these resources unchecked."""
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         for name, quantity in container.limits:
             if name in vendors and quantity.value():

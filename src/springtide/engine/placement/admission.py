@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.placement.quota import shortages
 from springtide.model.pod import Pod
 from springtide.model.quotas import QuotaTracker
@@ -26,7 +27,11 @@ def admit_pod(pod: Pod, families: Families) -> Pod | Rejection:
         result = family.admit(pod)
         if isinstance(result, Rejection):
             return result
-        pod = replace(pod, spec=result)
+        if result is not pod.spec:
+            pod = replace(pod, spec=result)
+        adds_options = isinstance(family, StandardFamily) and family.adds_options
+        if adds_options and (added := family.additions(pod).annotations):
+            pod = replace(pod, annotations={**pod.annotations, **dict(added)})
     return pod
 
 

@@ -122,6 +122,11 @@ class AscendFit(StandardFit):
         )
 
 
+def scores(ask: AscendPodRequest, columns: DeviceColumns, rows: Rows, *, loads: Float32) -> Float32:
+    """Return each row's score: the load, negated under spread, plus a network bonus."""
+    return AscendFit(ask).scores(columns, rows, loads)
+
+
 def _in_pairs(
     cells: DeviceCells, request: ChipRequest, found: Codes, accepts: Bool
 ) -> DeviceResults:

@@ -104,6 +104,7 @@ class MetaxSgpu(StandardFamily):
     codec = HamiCodec("hami.io/metax-sgpu-devices")
     id_keys = ("metax-tech.com/use-gpuuuid", "metax-tech.com/nouse-gpuuuid")
     pod_keys = (QOS, APP_CLASS, TOPOLOGY_AWARE)
+    adds_options = True
     output_keys = (_ALLOCATED, _TIME)
     request_type = SgpuRequest
     fit = SgpuFit
@@ -118,7 +119,7 @@ class MetaxSgpu(StandardFamily):
         return [replace(chip, is_topology_aware=is_aware) for chip in super().read_chips(section)]
 
     def options(self, pod: Pod) -> dict[str, str]:
-        options = {QOS: QOS_POLICIES[0], **super().options(pod)}
+        options = super().options(pod)
         if parse_bool(options.get(TOPOLOGY_AWARE, "")) is None:
             options[TOPOLOGY_AWARE] = str(self.chips[0].is_topology_aware)
         return options
@@ -131,7 +132,7 @@ class MetaxSgpu(StandardFamily):
             return self.reject(f"{APP_CLASS} must be set one of [{ONLINE}, {OFFLINE}]")
         if app_class and dict(container.limits)[chip.count_name].value() != 1:
             return self.reject("app-class pod must request single device")
-        if app_class != ONLINE and options[QOS] not in QOS_POLICIES:
+        if app_class != ONLINE and options.get(QOS) not in {None, *QOS_POLICIES}:
             return self.reject(f"{QOS} must be set one of [{', '.join(QOS_POLICIES)}]")
         return container
 
@@ -156,7 +157,9 @@ class MetaxSgpu(StandardFamily):
         held = super().decode(pod)
         if not isinstance(held, Allocation):
             return held
-        return replace(held, tenant=tenant_of(pod.annotations))
+        # The device plugin applies a QoS policy only together with its own allocation record.
+        applied = pod.annotations if _ALLOCATED in pod.annotations else {**pod.annotations, QOS: ""}
+        return replace(held, tenant=tenant_of(applied))
 
     def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
         shares = super().shares(allocation, inventory)

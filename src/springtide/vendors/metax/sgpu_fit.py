@@ -72,10 +72,11 @@ class TenantCheck(ScalarCheck):
         if self._class == ONLINE or self.request.cores == PERCENT or is_own:
             return 0
         # The device plugin reports a new policy with a delay, so the pods' policy comes first.
-        held = (each.partition("/")[2] for each in use.tenants)
-        policy = next(filter(None, held), "") or dict(trial.devices[position].status).get(QOS, "")
-        is_exclusive = (use.slots, use.cores) == (1, PERCENT)
-        return 0 if is_exclusive or policy in {"", self._qos} else checks.OTHER_QOS
+        policy = max((each.partition("/")[2] for each in use.tenants), default="")
+        if policy and (use.slots, use.cores) == (1, PERCENT):
+            return 0
+        policy = policy or dict(trial.devices[position].status).get(QOS, "")
+        return 0 if policy in {"", self._qos} else checks.OTHER_QOS
 
 
 class SgpuRequest(ChipRequest, frozen=True):

@@ -1,6 +1,8 @@
 """Builds a minimal JSON Patch (RFC 6902) for a pod, which preserves unknown fields."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import reduce
+from operator import getitem
 from typing import Any, TypeAlias
 
 import msgspec
@@ -43,6 +45,12 @@ class JsonPatch:
         at[last].append(value)
         self._add((*path, "-"), value)
 
+    def names(self, path: Sequence[Step], field: str) -> list[object]:
+        """Return the names of the entries in a list field of an existing object."""
+        entries = reduce(getitem, path, self._object).get(field)
+        listed = entries if isinstance(entries, list) else []
+        return [each.get("name") for each in listed if isinstance(each, dict)]
+
     def remove(self, path: Sequence[Step]) -> None:
         """Remove a member if it exists."""
         at = self._object
@@ -68,7 +76,11 @@ def patch_resources(patch: JsonPatch, *, before: PodSpec, after: PodSpec) -> Non
 
 
 def add_environment(
-    patch: JsonPatch, spec: PodSpec, environment: Iterable[tuple[str, str, str]]
+    patch: JsonPatch,
+    spec: PodSpec,
+    environment: Iterable[tuple[str, str, str]],
+    *,
+    overrides: bool = True,
 ) -> None:
     """Append environment variables, given as (container, name, value)."""
     paths = {
@@ -80,7 +92,8 @@ def add_environment(
         for index, each in enumerate(containers)
     }
     for container, name, text in environment:
-        patch.append((*paths[container], "env"), {"name": name, "value": text})
+        if overrides or name not in patch.names(paths[container], "env"):
+            patch.append((*paths[container], "env"), {"name": name, "value": text})
 
 
 def _amounts(was: Container, now: Container) -> Iterator[tuple[str, str, str]]:
