@@ -190,6 +190,7 @@ class Allocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     unclaimed: tuple[tuple[str, MigPlacement], ...] = ()
     sidecars: tuple[int, ...] = ()
     tenant: str = ""
+    # Set only for encoding, for device plugins that read more than the grants.
     node: str = ""
     container_names: tuple[str, ...] = ()
-    """Like `node`, set only for encoding, because some device plugins read these names."""
+    sequence: int = 0

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from springtide.base.quantity import NANO, Quantity
-from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.family import DeviceFamily, recorded_on
 from springtide.engine.devices.requests import INT32_MAX
 from springtide.engine.placement.admission import quota_denial
 from springtide.model.device import Allocation
@@ -72,7 +72,7 @@ def charges_of(
     """Return a running pod's quota usage; empty if its namespace has no quota."""
     if not quotas.limited(pod.namespace):
         return ()
-    results = ((family, family.decode(pod)) for family in families.values())
+    results = ((family, family.decode(pod)) for family in recorded_on(pod, families).values())
     return tuple(
         pair
         for family, result in results

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.family import DeviceFamily, recorded_on
 from springtide.engine.scheduler.dra.pod_claims import resolve_claims
 from springtide.engine.scheduler.framework.scheduling_gates import pre_enqueue
 from springtide.engine.scheduler.framework.volume_claims import named_disks
@@ -188,7 +188,7 @@ def shares_of(
 ) -> tuple[tuple[str, tuple[DeviceShare, ...]], ...]:
     """Return the pod's device usage. A malformed allocation closes the node for its family."""
     shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
-    for name, family in families.items():
+    for name, family in recorded_on(pod, families).items():
         result = family.decode(pod)
         if isinstance(result, Rejection):
             ledger.close(row, name, pod.uid, result.text)

@@ -101,6 +101,7 @@ FAMILIES: Mapping[str, Callable[[DeviceConfig, PlacementPolicies], DeviceFamily]
 def default_device_config() -> dict[str, object]:
     """Return a device configuration that is equivalent to having none."""
     config: dict[str, object] = {"nvidia": {}}
+    family: type[StandardFamily]
     for family in (ascend.Ascend, *STANDARD_FAMILIES):
         own, shared = family.default_section(), config.get(family.section)
         config[family.section] = (

@@ -324,7 +324,7 @@ class EnflameDrs(StandardFamily):
             _ASSIGNED: "false",
             _CONTAINERS: msgspec.json.encode(containers).decode() if containers else "",
             **{key: first.get(attribute, "") for key, attribute in _FIRST_GRANT.items()},
-            **unix_ns(_TIME, at_s),
+            **unix_ns(_TIME, at_s, allocation),
         }
 
 

@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from springtide.engine.devices.family import (
     AdmissionAdditions,
+    DevicePortion,
+    PodResources,
 )
 from springtide.engine.devices.requests import (
     effective_quantity,
@@ -35,6 +37,7 @@ from springtide.wire.hami.codec import (
 )
 
 _DEVICE_CORES: Final = 16
+_MEMORY_UNIT_MIB: Final = 512
 _MEMORY_SIZES: Final = [2, 4, 8, 16, 32, 64, 96]
 _INDEX: Final = "mthreads.com/gpu-index"
 _NODE: Final = "mthreads.com/predicate-node"
@@ -57,7 +60,7 @@ class MooreThreadsGpu(StandardFamily):
             count_name="mthreads.com/vgpu",
             memory_name="mthreads.com/sgpu-memory",
             cores_name="mthreads.com/sgpu-core",
-            memory_factor=512,
+            memory_factor=_MEMORY_UNIT_MIB,
         ),
     )
     reader = CapacityReader("mthreads", slots=100, cores=_DEVICE_CORES)
@@ -100,11 +103,24 @@ class MooreThreadsGpu(StandardFamily):
         count = total.count
         return replace(total, memory_mib=total.memory_mib // count, cores=total.cores // count)
 
+    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+        if portion.count > 1 and (portion.memory_mib or portion.cores):
+            return self.reject("a container with several Moore Threads GPUs gets them whole")
+        sizes = (size * _MEMORY_UNIT_MIB for size in (0, *_MEMORY_SIZES))
+        memory_mib = next(
+            (size for size in sizes if size >= portion.memory_mib), portion.memory_mib
+        )
+        return super().spell(replace(portion, memory_mib=memory_mib))
+
     def extra_annotations(
         self, chip: ChipConfig, allocation: Allocation, at_s: int | None
     ) -> Mapping[str, str]:
         *_, last = filter(None, allocation.containers)
-        return {_INDEX: granted_indexes(last), _NODE: allocation.node, **unix_ns(_TIME, at_s)}
+        return {
+            _INDEX: granted_indexes(last),
+            _NODE: allocation.node,
+            **unix_ns(_TIME, at_s, allocation),
+        }
 
 
 def _count(container: Container, chip: ChipConfig) -> int:

@@ -198,5 +198,5 @@ class AwsNeuron(StandardFamily):
             _ALLOCATED: "false",
             _RESOURCE: max(grant.profile for grant in grants),
             _NODE: allocation.node,
-            **unix_ns(_TIME, at_s),
+            **unix_ns(_TIME, at_s, allocation),
         }

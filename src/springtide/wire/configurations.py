@@ -15,7 +15,10 @@ SCHEDULER_GROUP: Final = "kubescheduler.config.k8s.io"
 SCHEDULER_KIND: Final = "KubeSchedulerConfiguration"
 DEVICE_CONFIG_KEY: Final = "device-config.yaml"
 # A HAMi device configuration has at least one of these sections.
-_DEVICE_SECTIONS: Final = ("nvidia", "vnpus", "hygon")
+_DEVICE_SECTIONS: Final = (
+    "nvidia", "vnpus", "amd", "awsneuron", "biren", "cambricon", "enflame", "hygon", "iluvatars",
+    "kunlun", "metax", "mthreads", "vastai",
+)  # fmt: skip
 
 
 class LoadedSchedulerConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -28,7 +31,7 @@ class LoadedSchedulerConfig(msgspec.Struct, frozen=True, kw_only=True):
 def is_device_config(value: Mapping[str, object]) -> bool:
     """Return whether a document without a kind is HAMi's device configuration."""
     return "kind" not in value and any(
-        isinstance(value.get(mark), dict) for mark in _DEVICE_SECTIONS
+        isinstance(value.get(mark), dict | list) for mark in _DEVICE_SECTIONS
     )
 
 

@@ -101,7 +101,7 @@ async def render_device_metrics(
 ) -> bytes:
     """Render the metrics. `pods` is the pod cache, by UID."""
     text = _Exposition(with_legacy=with_legacy)
-    for family in live.families:
+    for family in [name for name in live.families if name in live.ledger.devices]:
         for first in range(0, live.ledger.count, ROWS_PER_BATCH):
             _add_nodes(text, live, family, range(first, first + ROWS_PER_BATCH))
             await asyncio.sleep(0)

@@ -6,6 +6,7 @@ succeeds. On other accepted rows, only `place` decides.
 """
 
 from collections.abc import Hashable, Mapping
+from functools import lru_cache
 from typing import Final, Protocol
 
 import msgspec
@@ -302,3 +303,13 @@ class DeviceFamily(Protocol):
     def detail(self, ask: Hashable, inventory: Inventory, refusal: Rejection) -> str:
         """Describe a rejection with the requested and available amounts."""
         ...
+
+
+def recorded_on(pod: Pod, families: Mapping[str, DeviceFamily]) -> Mapping[str, DeviceFamily]:
+    """Return the families that have written an annotation on the pod; the others decode nothing."""
+    return _writers(tuple(pod.annotations), *families.values()) if pod.annotations else {}
+
+
+@lru_cache(maxsize=256)
+def _writers(keys: tuple[str, ...], *families: DeviceFamily) -> Mapping[str, DeviceFamily]:
+    return {each.name: each for each in families if not each.written_annotations().isdisjoint(keys)}

@@ -1,6 +1,7 @@
 """Pod patches that write and remove reservations."""
 
 from collections.abc import Iterable, Mapping
+from itertools import count
 from typing import Final
 
 from msgspec.structs import replace
@@ -27,6 +28,7 @@ class ReservationPatches:
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
         self._families = families
+        self._sequence = count()
         self._written = frozenset(
             name for family in families.values() for name in family.written_annotations()
         )
@@ -70,5 +72,5 @@ class ReservationPatches:
 
     def _encode(self, allocation: Allocation, pod: Pod, node: str, at_s: int) -> dict[str, str]:
         names = tuple([each.name for each in pod.spec.init_containers + pod.spec.containers])
-        named = replace(allocation, node=node, container_names=names)
+        named = replace(allocation, node=node, container_names=names, sequence=next(self._sequence))
         return self._families[allocation.family].encode(named, at_s=at_s)

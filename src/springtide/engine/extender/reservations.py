@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from springtide.base.annotations import BIND_ALLOCATING, BIND_PHASE, BIND_TIME, NODE, RESERVED_AT
 from springtide.base.backoff import backoff_delay
-from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.family import DeviceFamily, recorded_on
 from springtide.engine.extender import events
 from springtide.engine.extender.allocations import AllocationStore, PodAllocation, blocked_family
 from springtide.engine.extender.commands import (
@@ -172,7 +172,9 @@ class PodTracker:
 
     def _decoded(self, pod: Pod, *, node: str) -> PodAllocation | None:
         """Decode a pod's allocation annotations; None if it has none."""
-        results = [(name, family.decode(pod)) for name, family in self._families.items()]
+        results = [
+            (name, family.decode(pod)) for name, family in recorded_on(pod, self._families).items()
+        ]
         held = PodAllocation(
             uid=pod.uid,
             namespace=pod.namespace,

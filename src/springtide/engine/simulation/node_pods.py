@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.engine.devices.family import recorded_on
 from springtide.engine.devices.rejections import impossible_allocation
 from springtide.engine.simulation.evaluator import DeviceEvaluator, DeviceFit
 from springtide.engine.simulation.inventory import ANY_NODE, ResolvedInventory
@@ -108,7 +109,7 @@ def _pod_fit(
     allocations: list[Allocation] = []
     shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
     is_annotated = False
-    for name, family in judge.families.items():
+    for name, family in recorded_on(pod, judge.families).items():
         decoded = family.decode(pod)
         is_annotated |= decoded is not None
         view = devices[name]

@@ -172,4 +172,7 @@ class MetaxSgpu(StandardFamily):
             [_Share(each.device_id, each.cores, each.memory_mib) for each in grants]
             for grants in allocation.containers
         ]
-        return {_ALLOCATED: msgspec.json.encode(shares).decode(), **unix_ns(_TIME, at_s)}
+        return {
+            _ALLOCATED: msgspec.json.encode(shares).decode(),
+            **unix_ns(_TIME, at_s, allocation),
+        }

@@ -9,7 +9,7 @@ from typing import Final, Protocol
 import msgspec
 from msgspec.structs import replace
 
-from springtide.model.device import Device
+from springtide.model.device import Allocation, Device
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
@@ -113,9 +113,9 @@ def capacity_of(node: Node, resource: str) -> int:
     return 0 if quantity is None else quantity.as_int64() or 0
 
 
-def unix_ns(key: str, at_s: int | None) -> dict[str, str]:
-    """Return an annotation with the time in nanoseconds, or none without a time."""
-    return {} if at_s is None else {key: str(at_s * 10**9)}
+def unix_ns(key: str, at_s: int | None, allocation: Allocation) -> dict[str, str]:
+    """Return a timestamp annotation that also orders the allocations made within one second."""
+    return {} if at_s is None else {key: str(at_s * 10**9 + allocation.sequence % 10**9)}
 
 
 class HamiCodec(msgspec.Struct, frozen=True):

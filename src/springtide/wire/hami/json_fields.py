@@ -38,9 +38,11 @@ class JsonFields:
         return "" if value is None else self._checked(name, value, str)
 
     def as_text(self, name: str) -> str:
-        """Return a free-form string or integer as a string, and anything else as an empty one."""
-        value, number = self._value(name), self.whole_or_none(name)
-        return value if isinstance(value, str) else "" if number is None else str(number)
+        """Return a free-form string, a number without its fraction, or else an empty string."""
+        value = self._value(name)
+        if isinstance(value, int | float) and not isinstance(value, bool):
+            return str(int(value))
+        return value if isinstance(value, str) else ""
 
     def texts(self, name: str) -> tuple[tuple[str, str], ...]:
         """Return an object of strings as sorted pairs, preserving the case of its keys."""

@@ -26,13 +26,17 @@ _FIELDS: Final = (
     index count devmem devcore numa health score custominfo networkid migprofiles migtemplate
     memory memorymb core cores slot slots slicecount placement placements start size
     containerindex deviceindex gpuinstanceid computeinstanceid
+    aic devicestrategy totaldevcount totalcompute totalvram healthy qospolicy linkzone compute vram
+    devices profiles minor capacity
 """)
 )
+_DEVICE_COUNT: Final = re.compile(r"[0-9]{1,3}")
 _TOKEN: Final = re.compile(r"""[^\s,;:=\[\]{}"]+""")
 _HANDSHAKE: Final = re.compile(r"(Requesting|Reported|Deleted)([_ ][0-9.-]{10} [0-9:]{8})?")
 # The device configuration can define further chips, whose names are part of these keys.
 _CHIP_KEY: Final = re.compile(
     r"(hami\.io/(?:node-register-|node-handshake-))(.+)()"
+    r"|(hami\.io/node-)(.+)(-register)"
     r"|(hami\.io/(?:no-)?use-)(.+)(-uuid)"
     r"|(hami\.io/)(.+)(-devices-allocated|-devices-to-allocate)"
 )
@@ -118,9 +122,11 @@ def _json(text: str, names: Pseudonyms) -> str:
 
 def _plain(value: Any, field: str, names: Pseudonyms) -> Any:
     if isinstance(value, dict):
+        if field == "profiles":
+            return {names.model(key): names.text(str(each)) for key, each in value.items()}
         if field == "score":
             return {names.device(key): _plain(each, "", names) for key, each in value.items()}
-        allowed = (key for key in value if key.lower() in _FIELDS)
+        allowed = (key for key in value if key.lower() in _FIELDS or _DEVICE_COUNT.fullmatch(key))
         return {key: _plain(value[key], key.lower(), names) for key in allowed}
     if isinstance(value, list):
         return [_plain(each, field, names) for each in value]
@@ -151,7 +157,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
     for pattern, rewrite in (
         (r"hami\.io/vgpu-node", _name),
         (r".+/node-.*(register|score).*", _records),
-        (r".+(devices-allocated|devices-to-allocate|-allocations)", _records),
+        (r".+(devices-allocated|kunlun-allocated|devices-to-allocate|-allocations)", _records),
         (r".+/(use|nouse|no-use)-.*(uuid|UUID)", _ids),
         (r"hami\.io/device-cordon", _ids),
         (r".+/(use|nouse|no-use)-.*type", _model),

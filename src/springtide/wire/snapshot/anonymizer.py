@@ -30,6 +30,7 @@ _ZONE_KEYS: Final = ("kubernetes.io/zone", "kubernetes.io/region")
 _URL: Final = re.compile(r"(?P<scheme>https?)://(?P<host>[^/]*).*", re.DOTALL)
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w.-]+/[\w.-]*\w)")
 _PLACEHOLDER_SCHEME: Final = "nobody://"
+_PROFILE_ATTRIBUTES: Final = ("instanceType", "minor", "strategy")
 _MALFORMED: Final = "["
 
 
@@ -152,6 +153,13 @@ class _Anonymizer:
         if field in fields.LABELS and not value.keys() & fields.SELECTORS:
             labels = self._labels
             return {labels.key(key): labels.value(key, each) for key, each in value.items()}
+        if field == "attributes" and all(isinstance(each, str) for each in value.values()):
+            # Those of a DeviceProfile; the attributes of DRA devices are maps.
+            text, model = self._labels.instance_text, self._names.model
+            return {
+                key if key in _PROFILE_ATTRIBUTES else model(key): text(each)
+                for key, each in value.items()
+            }
         rename = self._key_rule(value, field, parent)
         if rename is None:
             return self._map(value, field)

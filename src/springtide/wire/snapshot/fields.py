@@ -50,7 +50,10 @@ _UNTYPED: Final = word_set("""
     resourceName resourceCountName resourceMemoryName resourceMemoryPercentageName resourceCoreName
     resourcePriorityName defaultMemory defaultCores defaultGPUNum overwriteEnv gpuCorePolicy
     superPod hamiVnpuCore aiCore aiCPU knownMigGeometries allowedGeometries models
-    hygon highestTierAllowed highestTierName subGroupSize topology
+    amd awsneuron biren cambricon enflame hygon iluvatars kunlun metax mthreads vastai
+    resourceVCountName resourceVMemoryName resourceVCoreName resourceNameGCU resourceNameVGCU
+    resourceNameDRSGCU resourceNameGCUMemory resourceNameGCUCore
+    sgpuTopologyAware highestTierAllowed highestTierName subGroupSize topology
 """)
 _UNUSED: Final = word_set("tlsConfig clientConnection leaderElection message")
 
@@ -82,6 +85,8 @@ KEYS: Final = word_set("""
     key topologyKey topologyKeys matchLabelKeys mismatchLabelKeys ignoredTaints labelKey
     apiVersion apiGroup resource extendedResourceName ignoredResources resourceName resourceCountName
     resourceMemoryName resourceMemoryPercentageName resourceCoreName resourcePriorityName
+    resourceVCountName resourceVMemoryName resourceVCoreName resourceNameGCU resourceNameVGCU
+    resourceNameDRSGCU resourceNameGCUMemory resourceNameGCUCore
 """)
 RESOURCE_LISTS: Final = word_set("managedResources resources")
 """Lists whose entries have a resource as their `name`."""

@@ -22,6 +22,10 @@ _DEVICE: Final = re.compile(
     r"(?P<kind>(?:GPU|MIG|DCU|MLU|XPU|NPU)-)?(?P<id>[^\[]*)(?P<place>\[[0-9-]{1,7}\])?"
 )
 _RESERVED_NETWORK: Final = int(ipaddress.IPv4Address("240.0.0.0"))
+# These IDs start with the name of the node.
+_DERIVED_DEVICE: Final = re.compile(
+    r"(.+)(-(?:AWSNeuron|GCU|cambricon-mlu|enflame-drs|kunlun|metax|mthreads)-[0-9]{1,4})"
+)
 _HOSTS: Final = 1 << 28
 # Ranks start with a letter that sorts on the same side of the namespaces that keep their names.
 _KEPT_NAMESPACES: Final = ("default", "kube-system")
@@ -114,6 +118,8 @@ class Pseudonyms:
 
     def device(self, word: str) -> str:
         """Return a pseudonym for a device ID, keeping its prefix and MIG suffix."""
+        if derived := _DERIVED_DEVICE.fullmatch(word):
+            return self.text(derived[1]) + derived[2]
         matched = _DEVICE.fullmatch(word)
         if matched is None or not matched["id"]:
             return self.name(word) if word else word

@@ -19,6 +19,7 @@ WELL_KNOWN: Final = workloads.NAMES | word_set("""
     linux windows amd64 arm64 ppc64le s390x riscv64 virtual-kubelet
     true false True False TRUE FALSE on off yes no ignore success failed allocating
     binpack spread numa mutex topology-aware hami-core mig mps rbd
+    online offline best-effort fixed-share burst-share die card
     filter prioritize bind preempt string int bool version metadata.name * 0.0.0.0 :: 127.0.0.1 ::1
     gpu.nvidia.com mig.nvidia.com gpu.amd.com gpu.intel.com resource.kubernetes.io
     kubernetes.io/no-provisioner ebs.csi.aws.com pd.csi.storage.gke.io disk.csi.azure.com
@@ -44,7 +45,7 @@ API_WORDS: Final = word_set("""
 """Kept as the values of API fields, in addition to the kinds and enumerations of the decoders."""
 
 _KEY_PARTS: Final = word_set("""
-    ai alibabacloud amazon amazonaws amd aws azure birentech cambricon cilium cloud com efs eks
+    ai alibabacloud amazon amazonaws amd aws azure baidu birentech cambricon cilium cloud com efs eks
     eksctl enflame gitee gke google habana hami huawei hygon iluvatar intel io jobset k8s karpenter
     kops kserve kubeflow kubernetes kunlunxin leaderworkerset metax mindxdl mthreads nvidia org ray
     serving sh sigs springtide tech trainer vastaitech volcano x
@@ -65,16 +66,17 @@ _KEY_PARTS: Final = word_set("""
     spec spot startup statefulset status storage taint task template termination tier time to
     tobedeletedbyclusterautoscaler topology tpu type uid unavailable uninitialized unreachable
     unregistered unschedulable use uuid va vcore version vgpu vmem vmemory vmlu vnpu volume volumes
-    vxpu webhook weights xe xpu zone
+    vxpu webhook weights xe xpu zone aware kunlun losses qos scores vastai vgcu
 """)
 """Organizations, then the other parts of public label keys, resource names and API groups."""
 
 _MODEL_PARTS: Final = word_set("""
     ada amd ascend blackwell dcu edition geforce generation gpu grid gtx hami core laptop max me mig
     mlu mps npu nvidia nvl pcie pro q quadro rtx server shared super sxm tesla ti titan workstation
+    awsneuron bi biren enflame gcu iluvatar instinct kunlun metax mr mthreads radeon sgpu vastai xpu
 """)
 _MODEL_NUMBER: Final = re.compile(
-    r"(?:[abhiklmptvz]|g[bh]|mi|rtx|sxm|hbm|vir|ascend)[0-9]{1,4}[a-z]?[0-9]{0,2}"
+    r"(?:[abhiklmptvz]|g[bh]|mi|rtx|sxm|hbm|vir|ascend|biren)[0-9]{1,4}[a-z]?[0-9]{0,2}"
     r"|[0-9]{1,3}(?:[cg]|gb|[kmg]i)|v[0-9](?:alpha|beta)[0-9]|[0-9]"
 )
 _BARE_MODEL_NUMBER: Final = re.compile(r"[0-9]{2,4}(?:[a-z][0-9]?)?")
