@@ -1,5 +1,6 @@
 """What every device family of the registry must do, in the engine and in the commands."""
 
+import asyncio
 import json
 import random
 
@@ -7,6 +8,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
+from springtide.apps.extender.device_metrics import render_device_metrics
 from springtide.cli.main import run
 from springtide.engine.placement.admission import admit_pod
 from springtide.engine.simulation.evaluator import DeviceEvaluator, DeviceOnlyPolicies
@@ -169,7 +171,7 @@ def planned(text):
     """Return how many pods fit now, and how many nodes are added."""
     report = json.loads(text)
     assert report["problems"] == []
-    return report["summary"]["fitNow"], report["summary"]["newNodes"]
+    return len(report["fitting"]), sum(len(group["nodes"]) for group in report["groups"])
 
 
 @every_family
@@ -182,3 +184,87 @@ def test_plan_fills_a_node_and_adds_more_also_from_an_anonymized_snapshot(name, 
     assert planned(cli(f"plan -o json {packing}", *objects)) == (sample.per_node - 1, 2)
     assert planned(cli("plan -o json", snapshot)) == (sample.per_node - 1, 2)
     assert "worker" not in snapshot
+
+
+@every_family
+def test_a_captured_profile_scales_an_empty_group(name, cli):
+    sample = SAMPLES[name]
+    node = sample.node_object("a")
+    template = {
+        "labels": node["metadata"]["labels"],
+        "allocatable": {"cpu": "8", "memory": "8Gi", "pods": "99"},
+    }
+    objects = (
+        cli("profile capture", node),
+        node_groups(template=template),
+        *pending(sample, sample.per_node + 1),
+    )
+
+    assert planned(cli("plan -o json", cli("snapshot --anonymize", *objects))) == (0, 2)
+
+
+@every_family
+def test_headroom_counts_each_device_once(name, cli):
+    assert cli("headroom", *with_running_pod(SAMPLES[name])).startswith("7 of 8 devices")
+
+
+@pytest.mark.parametrize(
+    ("name", "size", "text"),
+    [
+        ("AMD", {"gpu": 8, "gpumem": 1}, "largest free is 280, 304 requested"),
+        ("Mthreads", {"vgpu": 8}, "48 GiB requested"),
+        ("Enflame", {"drs-gcu": 4}, "no DRS profile matches"),
+        ("kunlun", {"xpu": 3}, "1, 2, 4 or 8 connected devices"),
+    ],
+)
+def test_why_uses_the_rules_and_units_of_the_family(name, size, text, cli):
+    sample = SAMPLES[name]
+
+    report = json.loads(
+        cli("why p -o json", *with_running_pod(sample), sample.pod_object("p", size))
+    )
+
+    (verdict,) = report["pods"][0]["verdicts"]
+    assert text in verdict["sentence"]
+    assert verdict["reason"] in report["pods"][0]["message"]
+
+
+@pytest.mark.parametrize(
+    ("name", "size", "fitting"),
+    [("AMD", {"gpu": 9}, 3), ("AWSNeuron", {"core": 3}, 5), ("kunlun", {"xpu": 3}, 2)],
+)
+def test_without_hami_the_resources_of_stock_plugins_are_only_counted(name, size, fitting, cli):
+    sample = SAMPLES[name]._replace(key="", sizes=[size])
+    pods = pending(sample, 6)
+    for pod in pods:
+        del pod["spec"]["schedulerName"]
+
+    assert planned(cli("plan -o json", sample.node_object("a"), *pods)) == (fitting, 0)
+
+
+@pytest.mark.parametrize(
+    ("name", "capacity", "size", "key"),
+    [
+        ("AWSNeuron", {"": 4, "core": 16}, {"core": 2}, "AWS_NEURON_IDS"),
+        ("kunlun", {"xpu": 16}, {"xpu": 2}, "BAIDU_COM_DEVICE_IDX"),
+    ],
+)
+def test_large_nodes_hand_out_every_index_once(name, capacity, size, key):
+    sample = SAMPLES[name]._replace(capacity=capacity)
+    cluster = cluster_of(sample.node("a"))
+
+    patches = [cluster.filter(sample.pod(f"p{index}", size)).patch for index in range(9)]
+
+    assert patches.pop() is None
+    indexes = ",".join(each.annotations[key] for each in patches).split(",")
+    assert sorted(map(int, indexes)) == list(range(16))
+
+
+def test_amd_core_metrics_are_percentages():
+    cluster = cluster_of(SAMPLES["AMD"].node("a"))
+    cluster.filter(SAMPLES["AMD"].pod("p", {"gpu": 1, "gpucores": 33}))
+
+    lines = asyncio.run(render_device_metrics(cluster.live, cluster.pods)).decode().splitlines()
+
+    values = {line.split()[-1] for line in lines if line.startswith("hami") and "_core_" in line}
+    assert values == {"0", "33", "100"}

@@ -373,11 +373,9 @@ class PlacementReplay:
         """Replay a bind without locks. A pod whose node is gone holds no devices."""
         pod = self.pods.get(step["pod"])
         if pod is not None and outcome["result"] == "bound":
-            self._store(pod, outcome["annotations"], step, step["node"])
+            self._store(pod, outcome["annotations"], step, pod.annotations.get(NODE, step["node"]))
         elif pod is not None and step["node"] not in self.nodes.raw:
             self.state.untrack(pod.uid)
-        elif pod is not None and outcome.get("annotations"):
-            self.state.track(pod)
         self.report.skipped["bind"] += 1
 
     def _quota_step(self, step: Json, outcome: Json) -> None:

@@ -78,7 +78,7 @@ class Client:
                 self.call(calls.close_call(opened.id))
 
     def call(self, call: ApiCall[T]) -> T:
-        """Send a request with retries. Raises `SimulationClientError`."""
+        """Send a request with retries. Raises `SimulationFault`."""
         server = self._server
         steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
         step = next(steps)
@@ -192,7 +192,7 @@ def to_raw_response(came: httpx2.Response) -> RawResponse:
 def unreachable_error(server: Server, fault: Exception) -> ServiceUnreachableError:
     cause = str(fault) or type(fault).__name__
     result = ServiceUnreachableError(
-        f"{server.url} did not answer: {cause}. Check address and certificates."
+        f"{server.url} did not respond: {cause}. Check the URL and certificates."
     )
     result.__cause__ = fault
     return result

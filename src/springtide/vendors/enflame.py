@@ -236,6 +236,7 @@ class EnflameDrs(StandardFamily):
     id_keys = ("enflame.com/use-gpuuuid", "enflame.com/nouse-gpuuuid")
     output_keys = (_ASSIGNED, _TIME, _CONTAINERS, *_FIRST_GRANT)
     fit = DrsFit
+    hints: Mapping[str, str] = {DeviceReason.MODE_NOT_FIT: "no DRS profile matches the request"}
 
     @classmethod
     def read_chips(cls, section: object) -> Sequence[ChipConfig]:
@@ -300,8 +301,9 @@ class EnflameDrs(StandardFamily):
 
     def explain(self, pod: StandardPodRequest, devices: tuple[Device, ...]) -> dict[str, str]:
         names = ", ".join(each.name for each in _profiles(devices[0].attributes)) or "none"
-        text = f"no DRS profile matches the request; the node has {names}"
-        return {**super().explain(pod, devices), DeviceReason.MODE_NOT_FIT: text}
+        texts = super().explain(pod, devices)
+        texts[DeviceReason.MODE_NOT_FIT] += f"; the node has {names}"
+        return texts
 
     def extra_annotations(
         self, chip: ChipConfig, allocation: Allocation, at_s: int | None

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from springtide.cli.main import run
+from tests.e2e.cli.permissions import grant_minimal_access
 from tests.e2e.support.controlplane import MISSING, ControlPlane, assets, control_plane
 
 PROGRAMS = assets()
@@ -22,7 +23,7 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A control plane with two nodes, more pods than a page has, and a user who may little."""
+    """A control plane with two nodes, more than a page of pods and a restricted user."""
     assert PROGRAMS is not None
     with control_plane(PROGRAMS, tmp_path_factory.mktemp("control-plane")) as plane:
         plane.create("/api/v1/namespaces", {"metadata": {"name": "t"}})
@@ -30,7 +31,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
             plane.create("/api/v1/nodes", node(name))
         for number in range(PODS):
             plane.create("/api/v1/namespaces/t/pods", pod(f"p-{number:03}"))
-        grant_little(plane)
+        grant_minimal_access(plane)
         yield plane
 
 
@@ -42,26 +43,6 @@ def node(name: str) -> dict[str, Any]:
 def pod(name: str) -> dict[str, Any]:
     container = {"name": "main", "image": "image", "env": [{"name": "A", "value": "the secret"}]}
     return {"metadata": {"name": name}, "spec": {"containers": [container]}}
-
-
-def grant_little(plane: ControlPlane) -> None:
-    root = "/apis/rbac.authorization.k8s.io/v1"
-    rule = {"apiGroups": [""], "resources": ["nodes", "pods"], "verbs": ["list"]}
-    plane.create(f"{root}/clusterroles", {"metadata": {"name": "little"}, "rules": [rule]})
-    plane.create(
-        f"{root}/clusterrolebindings",
-        {
-            "metadata": {"name": "little"},
-            "roleRef": {
-                "apiGroup": "rbac.authorization.k8s.io",
-                "kind": "ClusterRole",
-                "name": "little",
-            },
-            "subjects": [
-                {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "reader"}
-            ],
-        },
-    )
 
 
 def answer(printed: str) -> dict[str, Any]:
@@ -78,7 +59,7 @@ def test_all_pages_are_planned_for(cluster: ControlPlane, capsys: Captured) -> N
     assert found["pending"] == PODS
     assert len(found["fitting"]) == 400
     assert found["problems"] == []
-    assert not any("denied" in each or "right" in each for each in found["input"]["notes"])
+    assert not any("denied" in each or "forbidden" in each for each in found["input"]["notes"])
 
 
 def test_rights_that_are_missing_are_named(cluster: ControlPlane, capsys: Captured) -> None:
@@ -86,13 +67,15 @@ def test_rights_that_are_missing_are_named(cluster: ControlPlane, capsys: Captur
 
     found = answer(capsys.readouterr().out)
     assert found["pending"] == PODS
-    (note,) = (each for each in found["input"]["notes"] if "right to list" in each)
+    (note,) = (
+        each for each in found["input"]["notes"] if "listing them cluster-wide is forbidden" in each
+    )
     assert "storageclasses.storage.k8s.io" in note
     assert "daemonsets.apps" in note
 
 
 @pytest.mark.parametrize(
-    ("user", "sentence"), [("nobody", "grant the right"), ("stranger", "Log in again")]
+    ("user", "sentence"), [("nobody", "RBAC permission"), ("stranger", "Log in again")]
 )
 def test_whoever_may_nothing_ends_with_4(
     user: str, sentence: str, cluster: ControlPlane, capsys: Captured

@@ -18,7 +18,7 @@ SHORT: Final = DemoOptions(seconds=20.0, members=4, rooms=8, users=4, pace=0.05)
 
 
 def shown(plan: DemoOptions) -> tuple[DemoResult, list[str]]:
-    """Run the service, and return how it went and what it said."""
+    """Run the demo and return its result and output."""
     said: list[str] = []
     return asyncio.run(run_demo(plan, said.append)), said
 
@@ -53,7 +53,10 @@ def test_no_room_is_lost_or_doubled_by_kills_pauses_cuts_wrong_clocks_and_wipes(
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (["--faults", "flood"], "--faults: flood is none of kill, pause, partition, clock, wipe."),
+        (
+            ["--faults", "flood"],
+            "--faults: flood is not one of kill, pause, partition, clock, wipe.",
+        ),
         (["--members", "40"], "--members: 40 is not between 4 and 12."),
         (["--etcd", "/no/etcd"], "--etcd: /no/etcd cannot be started: No such file or directory."),
     ],

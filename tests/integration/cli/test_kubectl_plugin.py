@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness.entry_points import ROOT, install_entry_points
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 EXAMPLE = ROOT / "examples" / "card-memory"
 
@@ -17,9 +18,9 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture
 def kubectl(tmp_path: Path) -> "Kubectl":
-    path = fetching.find_kubectl()
+    path = find_kubectl()
     if path is None:
-        pytest.skip(fetching.MISSING)
+        pytest.skip(KUBECTL_MISSING)
     folder = tmp_path / "bin"
     folder.mkdir()
     (folder / "kubectl").symlink_to(path)
@@ -70,7 +71,7 @@ def test_it_is_called_what_people_type(kubectl: Kubectl) -> None:
 @pytest.mark.parametrize(
     ("words", "offered"),
     [
-        (["pl"], ["plan\tSay which node groups make pending pods schedulable.", ":4"]),
+        (["pl"], ["plan	Plan the scale-up that pending pods need.", ":4"]),
         (["plan", "--output=j"], ["json", ":4"]),
         (["plan", "--expander", "price,least-n"], ["price,least-nodes", ":4"]),
         (["plan", "--groups", ""], [":0"]),

@@ -32,7 +32,11 @@ class Sample(NamedTuple):
 
     def pod_object(self, name, *sizes, init=(), annotations=None):
         containers = [
-            {"name": f"c{index}", "image": "app", "resources": {"limits": self._named(size)}}
+            {
+                "name": f"c{index}",
+                "image": "app",
+                "resources": dict.fromkeys(("limits", "requests"), self._named(size)),
+            }
             for index, size in enumerate((*init, *(sizes or self.sizes[:1])))
         ]
         spec = {

@@ -38,15 +38,15 @@ TERMS = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms[0].matchExpres
 NEAR = f"spec.affinity.podAffinity.{REQUIRED}[0]"
 SPREAD = "spec.topologySpreadConstraints[0]"
 POD, CLAIM, VOLUME = "Pod/shop/p", "PersistentVolumeClaim/shop/data", "PersistentVolume/pv"
-LEFT_OUT = "The object is left out."
+LEFT_OUT = "The object is skipped."
 INCOMPLETE = re.compile(
-    "the input (has claims, but )?(has )?no .* object|because objects are missing"
+    "the input (has volume claims, but )?(has )?no .* object|because objects are missing"
 )
-NO_QUANTITY = "is not a quantity; write one like 500m or 16Gi"
+NO_QUANTITY = "is not a quantity; use a value such as 500m or 16Gi"
 
 
 def answered(documents: Sequence[Json], folder: Path, capsys: Captured) -> tuple[int, list[str]]:
-    """Return the exit code and what is said of these documents, each in a file of its own."""
+    """Plan these documents, one per file, and return the exit code and output."""
     for index, document in enumerate(documents):
         (folder / f"{index}.json").write_text(json.dumps(document))
     code = run(["plan", str(folder), "--warnings"])
@@ -62,20 +62,20 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "modes": (
         [claim(accessModes="ReadWriteOnce"), LATE],
-        f"{CLAIM}, spec.accessModes: this is a text where a list belongs; correct it. {LEFT_OUT}",
+        f"{CLAIM}, spec.accessModes: expected a list, got a string; correct it. {LEFT_OUT}",
     ),
     "class name": (
         [claim(storageClassName=5), LATE],
         (
-            f"{CLAIM}, spec.storageClassName: this is a whole number where a text belongs; put it in "
+            f"{CLAIM}, spec.storageClassName: expected a string, got an integer; put it in "
             f"quotes. {LEFT_OUT}"
         ),
     ),
     "selector": (
         [claim(selector={"matchExpressions": [{"key": "a", "operator": "in"}]}), LATE],
         (
-            f'{CLAIM}, spec.selector: "in" is not a valid label selector operator. No API server takes '
-            "this; correct it."
+            f'{CLAIM}, spec.selector: "in" is not a valid label selector operator. The API server '
+            "would reject this; correct it."
         ),
     ),
     "no claim": (
@@ -102,14 +102,14 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     "mode of the class": (
         [storage_class(volumeBindingMode="Late")],
         (
-            "StorageClass/fast, volumeBindingMode: 'Late' is not allowed; give Immediate or "
+            "StorageClass/fast, volumeBindingMode: 'Late' is not allowed; use Immediate or "
             "WaitForFirstConsumer."
         ),
     ),
     "no mode of the class": (
         [storage_class(volumeBindingMode=None)],
         (
-            "StorageClass/fast, volumeBindingMode: it is missing; give Immediate or "
+            "StorageClass/fast, volumeBindingMode: it is missing; use Immediate or "
             "WaitForFirstConsumer."
         ),
     ),
@@ -130,9 +130,10 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             )
         ],
         (
-            f"{VOLUME}, spec.nodeAffinity.required.nodeSelectorTerms[0].matchExpressions[0].operator: "
+            f"{VOLUME}, "
+            "spec.nodeAffinity.required.nodeSelectorTerms[0].matchExpressions[0].operator: "
             'Unsupported value: "Inn": supported values: "In", "NotIn", "Exists", "DoesNotExist", '
-            '"Gt", "Lt". No node meets it; correct it.'
+            '"Gt", "Lt". It matches no node; correct it.'
         ),
     ),
     "room": (
@@ -151,8 +152,8 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             }
         ],
         (
-            'CSIStorageCapacity/shop/c, nodeTopology: "Is" is not a valid label selector operator. No '
-            "API server takes this; correct it."
+            'CSIStorageCapacity/shop/c, nodeTopology: "Is" is not a valid label selector operator. '
+            "The API server would reject this; correct it."
         ),
     ),
     "drivers": (
@@ -161,8 +162,8 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             | {"spec": {"drivers": [{"name": "d", "allocatable": {"count": "ten"}}]}}
         ],
         (
-            "CSINode/n1, spec.drivers[0].allocatable.count: this is a text where a whole number "
-            f"belongs; correct it. {LEFT_OUT}"
+            "CSINode/n1, spec.drivers[0].allocatable.count: expected an integer, got a "
+            f"string; correct it. {LEFT_OUT}"
         ),
     ),
 }
@@ -170,7 +171,7 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     "node selector": (
         [pod(nodeSelector={"zone": 5})],
         (
-            f'{POD}, spec.nodeSelector["zone"]: this is a whole number where a text belongs; put it in '
+            f'{POD}, spec.nodeSelector["zone"]: expected a string, got an integer; put it in '
             f"quotes. {LEFT_OUT}"
         ),
     ),
@@ -178,54 +179,54 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
         [required({"key": "zone", "operator": "in", "values": ["a"]})],
         (
             f'{POD}, {TERMS}.operator: Unsupported value: "in": supported values: "In", "NotIn", '
-            '"Exists", "DoesNotExist", "Gt", "Lt". No node meets it; correct it.'
+            '"Exists", "DoesNotExist", "Gt", "Lt". It matches no node; correct it.'
         ),
     ),
     "node affinity values": (
         [required({"key": "zone", "operator": "In"})],
         (
-            f"{POD}, {TERMS}.values: Invalid value: []: for 'in', 'notin' operators, values set can't "
-            "be empty. No node meets it; correct it."
+            f"{POD}, {TERMS}.values: Invalid value: []: for 'in', 'notin' operators, values set "
+            "can't be empty. It matches no node; correct it."
         ),
     ),
     "pod affinity operator": (
         [near({"matchExpressions": [{"key": "app", "operator": "Is"}]})],
         (
-            f'{POD}, {NEAR}.labelSelector: "Is" is not a valid label selector operator. No API server '
-            "takes this; correct it."
+            f'{POD}, {NEAR}.labelSelector: "Is" is not a valid label selector operator. The API '
+            "server would reject this; correct it."
         ),
     ),
     "pod affinity key": (
         [near({}, key="")],
         (
-            f"{POD}, {NEAR}.topologyKey: it is empty; give the node label whose values are the domains."
+            f"{POD}, {NEAR}.topologyKey: must not be empty; specify the node label that defines the topology domains."
             f" {LEFT_OUT}"
         ),
     ),
     "spread selector": (
         [spread(labelSelector={"matchExpressions": [{"key": "app", "operator": "Is"}]})],
         (
-            f'{POD}, {SPREAD}.labelSelector: "Is" is not a valid label selector operator. No API server '
-            "takes this; correct it."
+            f'{POD}, {SPREAD}.labelSelector: "Is" is not a valid label selector operator. The API '
+            "server would reject this; correct it."
         ),
     ),
     "spread skew": (
         [spread(maxSkew=0)],
-        f"{POD}, {SPREAD}.maxSkew: 0 is not allowed; give a number above 0. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.maxSkew: 0 is not allowed; use a positive integer. {LEFT_OUT}",
     ),
     "spread domains": (
         [spread(minDomains=0)],
-        f"{POD}, {SPREAD}.minDomains: 0 is not allowed; give a number above 0. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.minDomains: 0 is not allowed; use a positive integer. {LEFT_OUT}",
     ),
     "spread policy": (
         [spread(nodeTaintsPolicy="Maybe")],
-        f"{POD}, {SPREAD}.nodeTaintsPolicy: 'Maybe' is not allowed; give Honor or Ignore. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.nodeTaintsPolicy: 'Maybe' is not allowed; use Honor or Ignore. {LEFT_OUT}",
     ),
     "toleration": (
         [pod(tolerations=[{"key": "a", "operator": "Equals"}])],
         (
-            f"{POD}, spec.tolerations[0].operator: 'Equals' is none of Equal, Exists, Lt, Gt. No API "
-            "server takes this; correct it."
+            f"{POD}, spec.tolerations[0].operator: 'Equals' is not one of Equal, Exists, Lt, Gt. "
+            "The API server would reject this; correct it."
         ),
     ),
     "daemon set": (
@@ -255,15 +256,15 @@ QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
     "below zero": (
         [pod(requests={"cpu": "-1"})],
         (
-            f'{POD}, spec.containers[0].resources.requests["cpu"]: -1 is below zero. No API server takes '
-            "this; correct it."
+            f'{POD}, spec.containers[0].resources.requests["cpu"]: -1 is negative. The API server '
+            "would reject this; correct it."
         ),
     ),
     "list": (
         [pod(requests={"cpu": ["1"]})],
         (
-            f'{POD}, spec.containers[0].resources.requests["cpu"]: this is a list where a number or a '
-            f"text belongs; correct it. {LEFT_OUT}"
+            f'{POD}, spec.containers[0].resources.requests["cpu"]: expected a number or a string, '
+            f"got a list; correct it. {LEFT_OUT}"
         ),
     ),
     "overhead": (
@@ -275,11 +276,11 @@ QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
         f'Node/n1, status.allocatable["memory"]: "8GB" {NO_QUANTITY}. {LEFT_OUT}',
     ),
 }
-REFUSES = "kube-scheduler refuses this"
+REFUSES = "kube-scheduler would reject this"
 CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     "group field": (
         groups(maxsize=4),
-        'groups[0].maxsize: there is no such field; did you mean "maxSize"?',
+        'groups[0].maxsize: unknown field; did you mean "maxSize"?',
     ),
     "group quantity": (
         groups(template={"capacity": {"cpu": "4 cores"}}),
@@ -291,7 +292,7 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     ),
     "group size": (
         groups(maxSize=-1),
-        "groups[0].maxSize: -1 is below 0; give a number from 0 on.",
+        "groups[0].maxSize: -1 is negative; use 0 or more.",
     ),
     "scheduler field": (
         configured(profilez=[]),
@@ -329,7 +330,7 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     "scheduler plugin": (
         configured(profiles=[{"plugins": {"filter": {"enabled": [{"name": "Nope"}]}}}]),
         (
-            "profiles[0].plugins.filter.enabled[0]: kube-scheduler does not start with this: "
+            "profiles[0].plugins.filter.enabled[0]: kube-scheduler would fail to start: "
             "initializing profiles: creating profile for scheduler name default-scheduler: "
             'FilterPlugin "Nope" does not exist'
         ),
@@ -371,7 +372,7 @@ DEVICES: Mapping[str, tuple[Sequence[Json], str]] = {
         [selecting("ResourceClaimTemplate", allocationMode="Some"), claiming()],
         (
             "ResourceClaimTemplate/shop/gpu, spec.spec.devices.requests[0].exactly.allocationMode: "
-            f'"Some" is not allowed; give ExactCount or All. {LEFT_OUT}'
+            f'"Some" is not allowed; use ExactCount or All. {LEFT_OUT}'
         ),
     ),
 }
@@ -389,14 +390,11 @@ def pod_group(version: str, spec: Json) -> Json:
 GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
     "minimum": (
         [pod_group("scheduling.x-k8s.io/v1alpha1", {"minMember": -1})],
-        (
-            "PodGroup/shop/train, spec.minMember: -1 pods cannot be the minimum; give 0 or more. "
-            f"{LEFT_OUT}"
-        ),
+        (f"PodGroup/shop/train, spec.minMember: must be at least 0, got -1. {LEFT_OUT}"),
     ),
     "policy": (
         [pod_group("scheduling.k8s.io/v1beta1", {"schedulingPolicy": {}})],
-        f"PodGroup/shop/train, spec.schedulingPolicy: give exactly one of basic and gang. {LEFT_OUT}",
+        f"PodGroup/shop/train, spec.schedulingPolicy: set exactly one of basic and gang. {LEFT_OUT}",
     ),
     "absent": (
         [in_gang(labels={"scheduling.x-k8s.io/pod-group": "train"})],
@@ -409,8 +407,8 @@ GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
             )
         ],
         (
-            f"{POD}, metadata.annotations[\"springtide.io/gang-min-size\"]: 'all' is no number of pods. "
-            "Give 1 or more; "
+            f'{POD}, metadata.annotations["springtide.io/gang-min-size"]: expected a positive '
+            "integer, got 'all'. The minimum of "
         ),
     ),
 }
@@ -463,4 +461,6 @@ def test_what_is_wrong_with_equal_pods_is_told_once(tmp_path: Path, capsys: Capt
     )
 
     (line,) = lines
-    assert line.endswith("No API server takes this; correct it. So do 2 other pods.")
+    assert line.endswith(
+        "The API server would reject this; correct it. This also affects 2 other pods."
+    )

@@ -14,6 +14,7 @@ from springtide.engine.devices.peak_usage import collapse
 from springtide.engine.extender import DeviceScheduler
 from springtide.model.device import Device, DeviceUsage
 from springtide.model.pod import Pod
+from springtide.vendors.amd import AmdGpu
 from springtide.vendors.nvidia.codec import MIG_ALLOCATIONS, created_mig_instances
 from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.vendors.nvidia.mig import MODE
@@ -59,20 +60,20 @@ MIB: Final = 1 << 20
 _ZONE: Final = 'zone="vGPU"'
 
 _HELP: Final = {
-    "hami_gpu_memory_limit_bytes": "Memory of a device.",
-    "hami_gpu_core_limit_ratio": "Cores of a device.",
-    "hami_gpu_memory_allocated_bytes": "Memory of a device that pods hold.",
+    "hami_gpu_memory_limit_bytes": "Total device memory in bytes.",
+    "hami_gpu_core_limit_ratio": "Total device cores.",
+    "hami_gpu_memory_allocated_bytes": "Allocated device memory in bytes.",
     "hami_gpu_shared_count": "Containers that share a device.",
-    "hami_gpu_core_allocated_ratio": "Cores of a device that pods hold.",
-    "hami_node_gpu_overview": "Memory of a device that pods hold, beside what it has.",
-    "hami_node_gpu_memory_allocated_ratio": "Part of a device's memory that pods hold.",
-    "hami_node_gpu_mig_instance_info": "A MIG instance that exists on a device for a pod.",
-    "hami_resource_quota_used": "What the pods of a namespace hold of a resource.",
-    "hami_resource_quota_limit": "What the pods of a namespace may hold of a resource.",
-    "hami_vgpu_memory_allocated_bytes": "Memory of a device that a pod holds.",
-    "hami_vgpu_core_allocated_ratio": "Cores of a device that a pod holds.",
-    "hami_build_info": "The version.",
-    **{old: f"The former name of {name}." for name, (old, _) in LEGACY.items()},
+    "hami_gpu_core_allocated_ratio": "Allocated device cores.",
+    "hami_node_gpu_overview": "Allocated device memory in bytes, with the device's capacity as labels.",
+    "hami_node_gpu_memory_allocated_ratio": "Fraction of device memory that is allocated.",
+    "hami_node_gpu_mig_instance_info": "A MIG instance that was created for a pod.",
+    "hami_resource_quota_used": "Device resource usage of a namespace.",
+    "hami_resource_quota_limit": "Device resource quota of a namespace.",
+    "hami_vgpu_memory_allocated_bytes": "Device memory allocated to a pod, in bytes.",
+    "hami_vgpu_core_allocated_ratio": "Device cores allocated to a pod.",
+    "hami_build_info": "Build information.",
+    **{old: f"Legacy name of {name}." for name, (old, _) in LEGACY.items()},
 }
 
 
@@ -83,8 +84,10 @@ class _Exposition:
         self._with_legacy = with_legacy
         self._lines: dict[str, list[str]] = {name: [] for name in _HELP}
 
-    def add(self, name: str, labels: str, value: float) -> None:
-        self._lines[name].append(f"{name}{{{labels}}} {value}\n")
+    def add(self, name: str, labels: str, value: float, *, percent_of: int = 0) -> None:
+        """Add a sample, as a percentage if a total is given. Legacy metrics keep the raw value."""
+        shown = -(-value * 100 // percent_of) if percent_of else value
+        self._lines[name].append(f"{name}{{{labels}}} {shown}\n")
         if self._with_legacy and name in LEGACY:
             self.add(*to_legacy(name, labels), value)
 
@@ -130,16 +133,22 @@ def _add_device(text: _Exposition, node: str, device: Device, use: DeviceUsage) 
     named = f'node="{node}",device_uuid="{_escape_label(device.id)}",device_index="{device.index}"'
     plain, cores = f"{named},{kind},{_ZONE}", f'device_cores="{device.cores}"'
     limit = f'device_memory_limit="{device.memory_mib}"'
+    units = _compute_units(device)
     used_bytes = use.memory_mib * MIB
     text.add("hami_gpu_memory_limit_bytes", plain, device.memory_mib * MIB)
-    text.add("hami_gpu_core_limit_ratio", plain, device.cores)
+    text.add("hami_gpu_core_limit_ratio", plain, device.cores, percent_of=units)
     text.add("hami_gpu_memory_allocated_bytes", f"{named},{cores},{kind},{_ZONE}", used_bytes)
     text.add("hami_gpu_shared_count", plain, use.slots)
-    text.add("hami_gpu_core_allocated_ratio", plain, use.cores)
+    text.add("hami_gpu_core_allocated_ratio", plain, use.cores, percent_of=units)
     text.add("hami_node_gpu_overview", f"{named},{cores},{limit},{kind},{_ZONE}", used_bytes)
     if device.memory_mib:
         ratio = use.memory_mib / device.memory_mib
         text.add("hami_node_gpu_memory_allocated_ratio", plain, ratio)
+
+
+def _compute_units(device: Device) -> int:
+    """Return an AMD device's compute units, which HAMi reports as percentages, or else 0."""
+    return device.cores if device.type[:3].upper() == AmdGpu.name else 0
 
 
 def _add_pods(
@@ -151,13 +160,17 @@ def _add_pods(
             continue
         named = f'namespace="{held.namespace}",node="{held.node}",pod="{record.name}"'
         pod = f'{named},container_index="0"'
+        node = live.stock.get(held.node)
+        amd = node.inventories.get(AmdGpu.name) if node else None
+        units = {each.id: _compute_units(each) for each in amd.devices} if amd else {}
         for allocation in held.allocations:
             for charge in collapse(
                 allocation.containers, allocation.init_count, allocation.sidecars
             ):
                 labels = f'{pod},device_uuid="{_escape_label(charge.device_id)}",{_ZONE}'
                 text.add("hami_vgpu_memory_allocated_bytes", labels, charge.memory_mib * MIB)
-                text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores)
+                total = units.get(charge.device_id, 0)
+                text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores, percent_of=total)
 
         if MIG_ALLOCATIONS in record.annotations:
             _add_instances(text, live, held.node, record)

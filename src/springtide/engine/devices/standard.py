@@ -135,7 +135,9 @@ class StandardFamily:
     node_labels: tuple[str, ...] = ()
     output_keys: Sequence[str] = ()
     """The pod annotations that `extra_annotations` writes."""
-    hints: Mapping[str, str] = {}
+    hints: Mapping[str, str] = {
+        DeviceReason.CARD_NOT_FOUND_CUSTOM_FILTER_RULE: "all containers must use one device"
+    }
     """Explanations of the family's own rejection reasons."""
 
     def __init__(
@@ -269,7 +271,7 @@ class StandardFamily:
         use = [name for request in requests for name in request.use_ids or ()]
         avoid = [name for request in requests for name in request.avoid_ids or ()]
         return {
-            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} asked",
+            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} requested",
             DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
             DeviceReason.CARD_INSUFFICIENT_MEMORY: detail.memory(memory_mib, devices),
             DeviceReason.CARD_INSUFFICIENT_CORE: detail.cores(cores, cores_total),
@@ -278,7 +280,6 @@ class StandardFamily:
             DeviceReason.CARD_TIME_SLICING_EXHAUSTED: detail.slots(devices),
             DeviceReason.CARD_NOT_HEALTH: detail.unhealthy(devices),
             DeviceReason.CARD_UNHEALTHY: detail.unhealthy(devices),
-            DeviceReason.CARD_NOT_FOUND_CUSTOM_FILTER_RULE: "all containers must use one device",
             **self.hints,
         }
 
@@ -378,7 +379,7 @@ class StandardFamily:
         chips = self._chips_of(portion.types)
         if len(chips) != 1:
             known = ", ".join(chip.word for chip in self.chips)
-            return self.reject(f"a pod asks for one kind of {self.name} chip: {known}")
+            return self.reject(f"a pod must request one kind of {self.name} chip: {known}")
         (chip,) = chips
         amounts = [(chip.count_name, portion.count)]
         if portion.memory_mib:
@@ -407,6 +408,19 @@ class StandardFamily:
 
     def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
         return find_reducible(pod, chain(*map(self._reducible, self.chips)))
+
+    def amounts_on(self, ask: Hashable, device: Device) -> tuple[ReducibleRequest, ...]:
+        """Return the pod's largest requests in the units of this device, for messages."""
+        requests = self._fit(ask).pod.all_requests()
+        sizes = (
+            each.memory_mib if each.is_uniform else each.memory_on(device) for each in requests
+        )
+        make = partial(ReducibleRequest, resource="", marker="")
+        return (
+            make(kind=ReducibleKind.DEVICES, asked=max(each.count for each in requests)),
+            make(kind=ReducibleKind.MEMORY, asked=max(sizes)),
+            make(kind=ReducibleKind.CORES, asked=max(each.cores_on(device) for each in requests)),
+        )
 
     def _mutate_spec(self, spec: PodSpec, /, **options: str) -> PodSpec | Rejection:
         def mutate(container: Container) -> Container | Rejection:

@@ -14,7 +14,7 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import Resources
 from springtide.wire.errors import DocumentError, MalformedObjectError
-from springtide.wire.extender import go_json as reading
+from springtide.wire.extender import go_json
 from springtide.wire.extender.json_scanner import Buffer
 from springtide.wire.k8s import DecodeCache, decode_pod
 
@@ -85,7 +85,7 @@ def read_filter_request(
     raw_pod, objects = _split(data)
     if len(objects) > nodes_max:
         raise InvalidRequestError(
-            f"Nodes has {len(objects)} nodes, at most {nodes_max} are taken at once"
+            f"Nodes has {len(objects)} nodes; the limit per request is {nodes_max}"
         )
     pod = _pod(raw_pod, parts)
     with_capacity = any(
@@ -114,7 +114,7 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
     if end > 0:
         try:
             found = _NODE.decode(head[: end + 1] + b"}").metadata
-        except reading.DECODE_ERRORS:
+        except go_json.DECODE_ERRORS:
             pass
         else:
             if found.name:
@@ -126,10 +126,10 @@ def read_node(raw: msgspec.Raw | bytes, where: str, *, with_capacity: bool = Tru
     """Decode a node's metadata and device capacity, or raise MalformedRequestError."""
     try:
         metadata, capacity = _metadata_and_capacity(raw) if with_capacity else (_metadata(raw), ())
-    except (quantity.MalformedQuantityError, *reading.DECODE_ERRORS) as error:
+    except (quantity.MalformedQuantityError, *go_json.DECODE_ERRORS) as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
     if not metadata.name:
-        raise InvalidRequestError(f"{where} has no name: give it one in metadata.name")
+        raise InvalidRequestError(f"{where} has no name: set metadata.name")
     return Node(
         name=metadata.name,
         labels=metadata.labels or {},
@@ -142,7 +142,7 @@ def read_pod(raw: msgspec.Raw | bytes, where: str, parts: DecodeCache) -> Pod:
     """Decode a pod without admission defaults, or raise MalformedRequestError."""
     try:
         return decode_pod(raw, parts)
-    except (MalformedObjectError, *reading.DECODE_ERRORS) as error:
+    except (MalformedObjectError, *go_json.DECODE_ERRORS) as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
 
 
@@ -150,24 +150,24 @@ def _split(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
     """Return the pod and the nodes."""
     try:
         found = _QUICK.decode(data)
-    except reading.DECODE_ERRORS:
+    except go_json.DECODE_ERRORS:
         return _split_case_insensitive(data)
     return found.pod, found.nodes.items or ()
 
 
 def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
-    first = reading.first_value(data, "the body", complain=MalformedRequestError)
-    members = reading.decode_object(first, "the body", complain=MalformedRequestError)
+    first = go_json.first_value(data, "the body", complain=MalformedRequestError)
+    members = go_json.decode_object(first, "the body", complain=MalformedRequestError)
     if "pod" not in members:
-        raise InvalidRequestError("Pod is missing: send the pod that is to be placed")
+        raise InvalidRequestError("Pod is missing: send the pod to place")
     if "nodenames" in members:
         raise InvalidRequestError(
-            "NodeNames names nodes that exist; a simulation is sent whole nodes in Nodes, and those only"
+            "NodeNames is not supported in a simulation: send full Node objects in Nodes"
         )
     if "nodes" not in members:
-        raise InvalidRequestError("Nodes is missing: send the nodes that the pod may go to")
-    listed = reading.decode_object(members["nodes"], "Nodes", complain=MalformedRequestError)
-    items = reading.decode_member(
+        raise InvalidRequestError("Nodes is missing: send the candidate nodes")
+    listed = go_json.decode_object(members["nodes"], "Nodes", complain=MalformedRequestError)
+    items = go_json.decode_member(
         listed, "items", tuple[msgspec.Raw, ...], complain=MalformedRequestError
     )
     return members["pod"], items or ()
@@ -185,8 +185,8 @@ def _metadata_and_capacity(raw: msgspec.Raw | bytes) -> tuple[_Metadata, Resourc
 
 
 def _pod(raw: msgspec.Raw, parts: DecodeCache) -> Pod:
-    if reading.is_null(raw):
-        raise InvalidRequestError("Pod is missing: send the pod that is to be placed")
+    if go_json.is_null(raw):
+        raise InvalidRequestError("Pod is missing: send the pod to place")
     return read_pod(raw, "Pod", parts)
 
 

@@ -120,14 +120,18 @@ def _json(text: str, names: Pseudonyms) -> str:
         return _tokens(text, names)
 
 
+def _json_object(value: dict[str, Any], field: str, names: Pseudonyms) -> dict[str, Any]:
+    if field == "profiles":
+        return {names.model(key): names.text(str(each)) for key, each in value.items()}
+    if field == "score":
+        return {names.device(key): _plain(each, "", names) for key, each in value.items()}
+    allowed = (key for key in value if key.lower() in _FIELDS or _DEVICE_COUNT.fullmatch(key))
+    return {key: _plain(value[key], key.lower(), names) for key in allowed}
+
+
 def _plain(value: Any, field: str, names: Pseudonyms) -> Any:
     if isinstance(value, dict):
-        if field == "profiles":
-            return {names.model(key): names.text(str(each)) for key, each in value.items()}
-        if field == "score":
-            return {names.device(key): _plain(each, "", names) for key, each in value.items()}
-        allowed = (key for key in value if key.lower() in _FIELDS or _DEVICE_COUNT.fullmatch(key))
-        return {key: _plain(value[key], key.lower(), names) for key in allowed}
+        return _json_object(value, field, names)
     if isinstance(value, list):
         return [_plain(each, field, names) for each in value]
     if not isinstance(value, str):

@@ -91,7 +91,10 @@ def test_registrations_are_trusted_where_the_caller_says_so(tmp_path: Path) -> N
 
             assert fitting(answers[0]) == ["t"]
             assert reasons(answers[1]) == {"t": "1/1 CardNotHealth"}
-            assert answers[2]["Error"] == 'Invalid: dynamicFields is "kept"; there are reset, keep'
+            assert (
+                answers[2]["Error"]
+                == 'Invalid: dynamicFields is "kept"; expected one of reset, keep'
+            )
 
     run(work())
 
@@ -162,7 +165,7 @@ class Held:
         self.task = asyncio.create_task(lane.run(self._event.wait))
 
     def let_go(self) -> None:
-        """Let others have their turn."""
+        """Unblock other requests."""
         self._event.set()
 
 
@@ -194,7 +197,7 @@ def test_a_filter_call_that_takes_too_long_is_told_in_its_body(tmp_path: Path) -
             held.let_go()
             await held.task
 
-            assert late["Error"].startswith("DeadlineExceeded: the answer took longer than 0.05 s")
+            assert late["Error"].startswith("DeadlineExceeded: the request timed out after 0.05 s")
 
     run(work())
 
@@ -210,7 +213,9 @@ def test_over_the_queue_callers_are_told_to_come_back_and_other_lanes_go_on(tmp_
             session = await server.ask("GET", f"/v1/sessions/{name}")
             filtering.let_go()
 
-            assert read(refused.body)["Error"].startswith("Overloaded: 1 calls of this kind wait")
+            assert read(refused.body)["Error"].startswith(
+                "Overloaded: The queue is full (1 requests)"
+            )
             assert refused.headers["retry-after"] == "1"
             assert session.status == 200
             assert fitting(await waiting) == ["t"]
@@ -283,7 +288,7 @@ def test_work_of_a_lane_that_is_cancelled_while_it_waits_is_never_begun() -> Non
 
 
 class Profiles:
-    """Tells of profiles as a cluster would, when it is told to."""
+    """A fake profile informer."""
 
     def __init__(self) -> None:
         self.changes: asyncio.Queue[InformerEvent[StoredProfile]] = asyncio.Queue()
@@ -294,7 +299,6 @@ class Profiles:
             await deliver(await self.changes.get())
 
     def tell(self, *changes: InformerEvent[StoredProfile]) -> None:
-        """Tell of changes."""
         for each in changes:
             self.changes.put_nowait(each)
 
@@ -350,7 +354,7 @@ def test_a_cluster_without_the_kind_has_no_profiles(tmp_path: Path) -> None:
     async def work() -> None:
         told = Profiles()
         async with simulator(tmp_path, follow=told.follow) as server:
-            fault = NotServedError("The API server has no deviceprofiles.")
+            fault = NotServedError("The API server does not serve deviceprofiles.")
             told.tell(Interrupted(fault=fault, failures=1))
             await until(server.process.ready.is_set)
 

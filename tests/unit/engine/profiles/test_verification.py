@@ -19,7 +19,7 @@ THEIRS = Taint(key=MISMATCH_TAINT, effect="NoSchedule")
 
 
 def world(*nodes: Node, **spec: Any) -> ProfileCluster:
-    """Return a world with one profile and these nodes, judged."""
+    """Return a verified cluster with one profile and these nodes."""
     made = ProfileCluster()
     made.promise(**spec)
     made.put(*nodes)
@@ -61,7 +61,7 @@ def test_a_node_with_less_is_quarantined_and_degrades_its_profile() -> None:
     (mismatch,) = seen.status().mismatches
     assert (mismatch.node, mismatch.message) == (
         "n2",
-        "NVIDIA devices: count is 1, 2 promised.",
+        "NVIDIA devices: count is 1, expected 2.",
     )
     assert seen.machine.differing == {"count": 1}
 

@@ -19,7 +19,6 @@ POD = (
 
 
 def read(body: bytes) -> FilterArguments:
-    """Return what a body asks."""
     return read_filter_arguments(body, DecodeCache())
 
 
@@ -80,9 +79,9 @@ def test_a_call_may_name_no_nodes_at_all() -> None:
         (b'{"Pod":"text","NodeNames":[]}', "Pod cannot be read"),
         (b'{"Pod":{"metadata":{}},"NodeNames":[]}', "Pod cannot be read: metadata.name"),
         (b'{"Pod":%b,"NodeNames":[1]}' % POD, "NodeNames cannot be read"),
-        (b'{"Pod":%b,"NodeNames":["a"],"Nodes":{"items":[]}}' % POD, "exclude each other"),
-        (b'{"Pod":%b,"Nodes":{"items":[{}]}}' % POD, "a node of Nodes has no name"),
-        (b'{"Pod":%b,"Nodes":{"items":[null]}}' % POD, "a node of Nodes cannot be read"),
+        (b'{"Pod":%b,"NodeNames":["a"],"Nodes":{"items":[]}}' % POD, "are mutually exclusive"),
+        (b'{"Pod":%b,"Nodes":{"items":[{}]}}' % POD, "a node in Nodes has no name"),
+        (b'{"Pod":%b,"Nodes":{"items":[null]}}' % POD, "a node in Nodes cannot be read"),
         (b'{"Pod":%b,"Nodes":[]}' % POD, "Nodes is not a JSON object"),
         (b'{"Pod":' + b"[" * 100_000, "the body is not JSON"),
     ],

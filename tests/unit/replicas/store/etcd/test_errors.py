@@ -5,7 +5,7 @@ import pytest
 from springtide.replicas.store import (
     StoreDataError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.etcd import errors
@@ -46,7 +46,7 @@ from springtide.replicas.store.etcd.errors import (
         (502, b"<html>", StoreUnreachableError),
     ],
 )
-def test_what_is_not_done_has_a_kind(status: int, body: bytes, kind: type[StoreError]) -> None:
+def test_what_is_not_done_has_a_kind(status: int, body: bytes, kind: type[StoreFault]) -> None:
     assert type(from_response(status, body, "/v3/kv/txn", has_user=True)) is kind
 
 
@@ -54,7 +54,7 @@ def test_who_names_no_user_is_told_to() -> None:
     found = from_stream("etcdserver: user name is empty", has_user=False)
 
     assert type(found) is StoreDeniedError
-    assert "Give user and passwordFile" in str(found)
+    assert "Set user and passwordFile" in str(found)
 
 
 def test_an_expired_token_is_recognized_in_the_error_of_a_streaming_call():
