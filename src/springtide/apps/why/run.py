@@ -12,6 +12,7 @@ from springtide.base.clock import Clock
 from springtide.base.progress import ProgressReporter
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.engine.explain import ExplainInput, PodExplanation, explain
+from springtide.engine.explain.device_results import confirmed_rows
 from springtide.engine.gang.target import ExistingNodes
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
@@ -141,6 +142,9 @@ class _PodExplainer:
     def _explained(self, who: SelectedPod) -> ClassExplanation:
         found = explain(who.pod, self._scene)
         stage = self._stage
+        if not found.fits:
+            # The dry runs have discarded the rejections that only exact placement finds.
+            confirmed_rows(stage.tables, found.pod_class)
         return compose_explanation(
             who.pod,
             found,

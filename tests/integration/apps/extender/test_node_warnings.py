@@ -1,7 +1,11 @@
 """Unusable device registrations are logged once, and counted under a readable reason."""
 
+from springtide.apps.extender.informers import NodeWarnings
+from springtide.state.registry import PlacementPolicies, build_families
+from tests.support.builders.families import SAMPLES
 from tests.support.builders.records import REGISTRATION
 from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.harness.device_scheduler import SchedulerCluster
 from tests.support.harness.extender import NODES, FakeCluster, run, running_extender, until
 
 
@@ -14,7 +18,6 @@ def test_unusable_registrations_are_logged_when_first_seen() -> None:
         world.store.merge(NODES, "", node, {"metadata": {"annotations": {key: value}}})
 
     annotate("n1", REGISTRATION, "[{nonsense, a/b")
-    annotate("n1", "hami.io/node-biren-register", "DCU-0")
 
     async def work() -> None:
         async with running_extender(MemoryCluster(world.store)) as extender:
@@ -26,8 +29,16 @@ def test_unusable_registrations_are_logged_when_first_seen() -> None:
 
         assert [each["node"] for each in log.of("registration_unreadable")] == ["n1", "n2"]
         assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1
-        (unsupported,) = log.of("unsupported_devices")
-        assert "Biren GPU" in str(unsupported["message"])
         assert log.of("filter")[0]["reasons"] == {"device registration malformed": 1}
 
     run(work())
+
+
+def test_devices_of_a_disabled_family_are_logged() -> None:
+    cluster = SchedulerCluster(families=build_families({"nvidia": {}}, PlacementPolicies()))
+    node, logged = SAMPLES["Biren"].node("n1"), []
+    cluster.add(node)
+
+    NodeWarnings(cluster.live, lambda _event, **fields: logged.append(fields)).node_seen(node)
+
+    assert "configure the biren section" in logged[0]["message"]

@@ -17,9 +17,14 @@ THEMES = (
     "bind", "health", "lifecycle", "nodeupdate", "preannot", "quota", "retry", "unregistered",
     "webhook", "weights", "zero",
 )  # fmt: skip
+EQUAL_STEPS = {
+    "nvidia": 2_400, "ascend": 1_300, "amd": 570, "awsneuron": 470, "biren": 305, "dcu": 510,
+    "enflame-drs": 570, "gcu": 300, "iluvatar": 590, "kunlun": 585, "metax-gpu": 455,
+    "metax-sgpu": 750, "mixed": 365, "mlu": 495, "mthreads": 485, "vastai": 505, "xpu": 620,
+}  # fmt: skip
 
 
-@pytest.mark.parametrize(("vendor", "least"), [("nvidia", 2_400), ("ascend", 600), ("dcu", 450)])
+@pytest.mark.parametrize(("vendor", "least"), EQUAL_STEPS.items())
 def test_we_answer_live_as_hami_did(vendor: str, least: int) -> None:
     configs = json.loads((FOLDER / "configs.json").read_text())
     scenarios = [

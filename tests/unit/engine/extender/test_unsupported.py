@@ -7,42 +7,32 @@ from springtide.engine.extender.unsupported import configured_resources
 from tests.support.builders.records import card, pod
 from tests.support.harness.device_scheduler import SchedulerCluster, gpu_node
 
-RENAMED = {
-    "iluvatars": [{"resourceCountName": "example.com/chip"}],
+CONFIG = {
+    "newcomer": [{"resourceCountName": "example.com/chip"}],
     "vnpus": [{"resourceName": "example.com/npu"}],
 }
 
 
 def cluster_with(config: dict[str, object] | None) -> SchedulerCluster:
     cluster = SchedulerCluster(
-        DeviceSchedulerSettings(unsupported_resources=configured_resources(config))
+        DeviceSchedulerSettings(unsupported_resources=configured_resources(config, {"vnpus"}))
     )
     cluster.add(gpu_node("n1", card()))
     return cluster
 
 
 @pytest.mark.parametrize("gpu", [0, 1])
-@pytest.mark.parametrize(
-    ("config", "resource", "vendor", "is_admitted"),
-    [
-        (None, "hygon.com/dcunum", "Hygon DCU", False),
-        (None, "amd.com/gpu", "AMD GPU", True),
-        (RENAMED, "example.com/chip", "iluvatars", False),
-        (RENAMED, "hygon.com/dcunum", "Hygon DCU", True),
-    ],
-)
-def test_an_unsupported_resource_is_never_placed(
-    config: dict[str, object] | None, resource: str, vendor: str, gpu: int, *, is_admitted: bool
-) -> None:
-    cluster, wanted = cluster_with(config), pod("p", gpu=gpu, others={resource: 1})
+def test_an_unsupported_resource_is_never_placed(gpu: int) -> None:
+    resource, vendor = "example.com/chip", "newcomer"
+    cluster, wanted = cluster_with(CONFIG), pod("p", gpu=gpu, others={resource: 1})
 
     assert f"{resource} ({vendor})" in cluster.filter(wanted).refusals["n1"]
     assert vendor in str(cluster.bind(wanted.uid, "n1"))
     assert cluster.live.preempt(wanted, {"n1": ["other"]}, now_s=cluster.now_s) == []
-    assert cluster.live.admit(SubmittedPod(pod=wanted)).is_allowed is is_admitted
+    assert cluster.live.admit(SubmittedPod(pod=wanted)).is_allowed is False
     assert cluster.live.admit(SubmittedPod(pod=wanted, scheduler_name="volcano")).is_allowed
 
 
 @pytest.mark.parametrize("resource", ["amd.com/gpu", "example.com/npu", "rdma/hca"])
 def test_other_extended_resources_are_left_to_kube_scheduler(resource: str) -> None:
-    assert cluster_with({**RENAMED}).filter(pod("p", others={resource: 1})).passes
+    assert cluster_with(CONFIG).filter(pod("p", others={resource: 1})).passes
