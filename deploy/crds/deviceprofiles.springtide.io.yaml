@@ -147,9 +147,22 @@ spec:
                       maxLength: 253
                       type: string
                       enum:
+                      - AMD
+                      - AWSNeuron
                       - Ascend
+                      - Biren
                       - DCU
+                      - Enflame
+                      - GCU
+                      - Iluvatar
+                      - MLU
+                      - Metax-GPU
+                      - Metax-SGPU
+                      - Mthreads
                       - NVIDIA
+                      - Vastai
+                      - XPU
+                      - kunlun
                     count:
                       description: Number of these devices per node.
                       minimum: 1
@@ -199,6 +212,12 @@ spec:
                         minimum: 0
                         maximum: 2147483647
                         type: integer
+                    attributes:
+                      description: 'Vendor properties: instanceType for AWS Neuron, profile IDs by name
+                        for Enflame DRS.'
+                      type: object
+                      additionalProperties:
+                        type: string
                     migGeometries:
                       description: Supported MIG profiles; required in mode mig.
                       maxItems: 64
@@ -418,9 +437,22 @@ spec:
                           maxLength: 253
                           type: string
                           enum:
+                          - AMD
+                          - AWSNeuron
                           - Ascend
+                          - Biren
                           - DCU
+                          - Enflame
+                          - GCU
+                          - Iluvatar
+                          - MLU
+                          - Metax-GPU
+                          - Metax-SGPU
+                          - Mthreads
                           - NVIDIA
+                          - Vastai
+                          - XPU
+                          - kunlun
                         count:
                           description: Number of these devices per node.
                           minimum: 1
@@ -471,6 +503,12 @@ spec:
                             minimum: 0
                             maximum: 2147483647
                             type: integer
+                        attributes:
+                          description: 'Vendor properties: instanceType for AWS Neuron, profile IDs by
+                            name for Enflame DRS.'
+                          type: object
+                          additionalProperties:
+                            type: string
                         migGeometries:
                           description: Supported MIG profiles; required in mode mig.
                           maxItems: 64

@@ -268,3 +268,28 @@ def test_amd_core_metrics_are_percentages():
 
     values = {line.split()[-1] for line in lines if line.startswith("hami") and "_core_" in line}
     assert values == {"0", "33", "100"}
+
+
+@pytest.mark.parametrize(
+    ("also_managed", "fitting"), [("aws.amazon.com/neuron", 1), ("nvidia.com/gpumem", 0)]
+)
+def test_the_neuron_extender_of_aws_is_not_mistaken_for_hami(also_managed, fitting, cli):
+    sample = SAMPLES["AWSNeuron"]
+    managed = [{"name": "aws.amazon.com/neuroncore"}, {"name": also_managed}]
+    config = {
+        "apiVersion": "kubescheduler.config.k8s.io/v1",
+        "kind": "KubeSchedulerConfiguration",
+        "extenders": [
+            {
+                "urlPrefix": "http://extender.invalid",
+                "filterVerb": "filter",
+                "managedResources": managed,
+            }
+        ],
+    }
+    pod = sample.pod_object("p", {"core": 3})
+    del pod["spec"]["schedulerName"]
+
+    report = json.loads(cli("plan -o json", sample.node_object("a"), pod, config))
+
+    assert len(report["fitting"]) == fitting

@@ -8,9 +8,9 @@ from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.state import validation
 from springtide.state.device_models import HAMI_SCHEDULER
-from springtide.state.extenders.classification import classify_extenders
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.state.report import InputReport
+from springtide.vendors import nvidia
 from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
 
 
@@ -34,6 +34,11 @@ def families_of(found: DecodedInput, policies: PlacementPolicies) -> dict[str, D
         if pod.spec.scheduler_name == HAMI_SCHEDULER or NODE in pod.annotations
     }
     requested = {name for spec in hami_specs for name in resource_names(spec)}
+    # AWS ships its own extender for Neuron devices. Only HAMi's also manages shared GPU memory.
+    for extender in found.scheduler.configuration.extenders if found.scheduler else ():
+        managed = {each.name for each in extender.managed_resources}
+        if not managed.isdisjoint(families[nvidia.FAMILY.name].quota_factors()):
+            requested |= managed
     return {
         name: type(family)(())
         if isinstance(family, StandardFamily) and _is_stock(family, found, requested)
@@ -51,8 +56,6 @@ def _is_stock(family: StandardFamily, found: DecodedInput, requested: set[str]) 
     if not family.has_stock_plugin or not any(each.capacity for each in family.registrations()):
         return False
     if found.device_config or any(family.name in dict(each.devices) for each in found.profiles):
-        return False
-    if classify_extenders(found.scheduler, {family.name: family}).own:
         return False
     return family.resource_names().isdisjoint(requested)
 

@@ -146,12 +146,12 @@ def test_a_dcu_does_not_fit_a_node_without_it(cli):
     assert fit_now(cli("plan", "other-vendor-false-yes")) == 0
 
 
-@pytest.mark.parametrize(("scheduler", "problems"), [("default-scheduler", 0), (HAMI, 1)])
-def test_whole_amd_gpus_are_unsupported_only_under_hami(cli, scheduler, problems):
+@pytest.mark.parametrize(("scheduler", "fitting"), [("default-scheduler", 1), (HAMI, 0)])
+def test_whole_amd_gpus_need_a_registration_only_under_hami(cli, scheduler, fitting):
     gpus = {"amd.com/gpu": 1}
     objects = [plain_node("amd-1", gpus), stored("p", gpus, schedulerName=scheduler)]
 
-    assert len(cli("plan", objects)["problems"]) == problems
+    assert fit_now(cli("plan", objects)) == fitting
 
 
 @pytest.mark.parametrize("command", ["plan", "why", "headroom"])

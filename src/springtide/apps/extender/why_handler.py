@@ -26,6 +26,7 @@ from springtide.edge.serving import HttpRequest, HttpResponse
 from springtide.edge.worker import WorkerError, run_worker
 from springtide.engine.extender import DeviceScheduler, effective_node, effective_pods
 from springtide.model.pod import Pod
+from springtide.state.registry import default_device_config
 
 TIME_S_MAX: Final = 60.0
 WAITING_MAX: Final = 8
@@ -112,7 +113,7 @@ class WhyHandler:
             names=PodSelection(pods=pods, namespace=next(iter(query.get("namespace", ())), "")),
             tells_all_nodes="allNodes" in query,
             policies=self._choosing.policies,
-            device_config=self._choosing.device_config,
+            device_config=self._choosing.device_config or default_device_config(),
         )
         self._waiting += 1
         try:

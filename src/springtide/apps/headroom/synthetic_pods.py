@@ -151,13 +151,24 @@ def _resource(word: str, text: str, making: SyntheticPodContext) -> str:
     present = {each.resource for each in making.plain.units}
     known = sorted(managed | present)
     found = [name for name in known if display_names.short_name(name) == word]
-    if not making.types:
-        found = [name for name in found if name in present] or found
+    # Several vendors use the name `gpu`: prefer the cluster's own devices, then NVIDIA.
+    in_use = {name for family in making.types for name in making.families[family].resource_names()}
+    found = (
+        [name for name in found if name in in_use or name in present]
+        or [name for name in found if name.startswith("nvidia.com/")]
+        or found
+    )
     if len(found) == 1:
         return found[0]
     if found:
         raise InvalidAskError(f"--ask {text}: {word} is ambiguous; use {' or '.join(found)}.")
-    choice = [CPU, MEMORY, EPHEMERAL_STORAGE, TYPE, *map(display_names.short_name, known)]
+    choice = [
+        CPU,
+        MEMORY,
+        EPHEMERAL_STORAGE,
+        TYPE,
+        *dict.fromkeys(map(display_names.short_name, known)),
+    ]
     close = closest_match(word, choice)
     hint = f" Did you mean {close}?" if close else f" Known names: {', '.join(choice)}."
     raise InvalidAskError(f"--ask {text}: unknown resource {word}.{hint}")

@@ -66,7 +66,8 @@ _KEY_PARTS: Final = word_set("""
     spec spot startup statefulset status storage taint task template termination tier time to
     tobedeletedbyclusterautoscaler topology tpu type uid unavailable uninitialized unreachable
     unregistered unschedulable use uuid va vcore version vgpu vmem vmemory vmlu vnpu volume volumes
-    vxpu webhook weights xe xpu zone aware kunlun losses qos scores vastai vgcu
+    vxpu webhook weights xe xpu zone assigned aware dsmlu kunlun losses num predicate qos request
+    scores vastai vgcu
 """)
 """Organizations, then the other parts of public label keys, resource names and API groups."""
 

@@ -233,6 +233,8 @@ def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path
                 f"--kubeconfig={kubeconfig(tmp_path / 'config', url)}",
                 "--access-mode=restricted",
                 "--enable-ascend=false",
+                "--enable-iluvatar=false",
+                "--dcu-name=example.com/dcu",
                 "--legacy-metrics=true",
             ) as running,
         ):
@@ -247,5 +249,16 @@ def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path
             assert remote.status == 403
             assert msgspec.json.decode(local.body)["NodeNames"] == ["a"]
             assert b'GPUDeviceMemoryLimit{nodeid="a",deviceuuid="a-0",' in metrics.body
+            # Pods of disabled families pass; enabled ones find no devices on the node.
+            for resource, passes in (
+                ("iluvatar.ai/BI-V150-vgpu", True),
+                ("example.com/dcu", False),
+                ("amd.com/gpu", False),
+            ):
+                container = {"name": "c", "resources": {"limits": {resource: "1"}}}
+                pod = {"metadata": {"name": "q", "uid": "q"}, "spec": {"containers": [container]}}
+                body = msgspec.json.encode({"Pod": pod, "NodeNames": ["a"]})
+                response = await call(there, "POST", "/filter", body)
+                assert bool(msgspec.json.decode(response.body)["NodeNames"]) == passes
 
     asyncio.run(asyncio.wait_for(work(), 50))
