@@ -65,8 +65,6 @@ _FIELDS: Final = {
 
 
 class ExtenderSetup(NamedTuple):
-    """The validated configuration of an extender."""
-
     live: DeviceScheduler
     settings: ExtenderSettings
     candidacy: LeaderElectionConfig | None
