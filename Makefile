@@ -113,6 +113,10 @@ pages: setup ## Regenerate the index, the CLI, configuration and metrics referen
 	$(BIN)/python -m tools.pages
 	$(BIN)/python tools/requirements.py
 
+.PHONY: docs
+docs: setup ## Build the documentation site into build/site; fails on broken links
+	$(BIN)/zensical build --clean --strict
+
 .PHONY: kubectl
 kubectl: setup ## Download kubectl for the plugin tests into the user's cache
 	@$(BIN)/python tools/kubectl.py
@@ -149,6 +153,6 @@ lock: setup ## Compile requirements/*.txt from pyproject.toml (ARGS=--upgrade ta
 
 .PHONY: clean
 clean: ## Remove the environment, caches and results
-	rm -rf $(VENV) build dist htmlcov .coverage .hypothesis .import_linter_cache .mypy_cache \
+	rm -rf $(VENV) build dist htmlcov .cache .coverage .hypothesis .import_linter_cache .mypy_cache \
 		.pytest_cache .ruff_cache
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +

@@ -51,7 +51,7 @@ data:
       enabled: true
       namespace: kube-system
       name: hami-scheduler
-    # Set to true to evict lower-priority pods when devices are short; see docs/preemption.md.
+    # Set to true to evict lower-priority pods when devices are short; see docs/guides/preemption.md.
     preemption:
       evict: false
     # Needs deploy/crds/deviceprofiles.springtide.io.yaml.

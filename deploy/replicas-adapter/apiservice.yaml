@@ -1,5 +1,5 @@
 # Set caBundle to the base64-encoded CA that signed tls.crt. A cluster has only one external metrics server:
-# if KEDA or another server owns it, read "Running with KEDA" in docs/adapter.md before applying this file.
+# if KEDA or another server owns it, read "Running with KEDA" in docs/guides/replicas-adapter.md before applying this file.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:

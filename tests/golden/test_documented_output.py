@@ -15,7 +15,7 @@ from tests.golden.expected import ROOT, is_regenerating, without_timings
 
 DOCUMENTS = [
     ROOT / "README.md",
-    *sorted((ROOT / "docs").glob("*.md")),
+    *sorted((ROOT / "docs").rglob("*.md")),
     *sorted((ROOT / "examples").rglob("README.md")),
 ]
 BLOCK = re.compile(

@@ -31,7 +31,7 @@ def test_the_steps_go_through_on_an_api_server_and_end_with_shrinking_allowed(
     plane = planes(PlaneOptions())
     install_monitoring_crds(plane)
     shell = Shell(tmp_path, KUBECONFIG=str(plane.kubeconfig("admin")))
-    steps = guide().partition("## Blue and green")[0]
+    steps = guide().partition("## Operations")[0]
     seen, count = [], 0
 
     for is_offline, commands in blocks(steps):

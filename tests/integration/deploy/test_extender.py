@@ -159,7 +159,7 @@ def test_the_configuration_of_the_extender_is_one() -> None:
 
 
 def test_kube_scheduler_offers_all_nodes_and_outwaits_a_bind() -> None:
-    guide = (DEPLOY.parents[1] / "docs" / "extender.md").read_text()
+    guide = (DEPLOY.parents[1] / "docs" / "concepts/extender.md").read_text()
     examples = [each for each in guide.split("```")[1::2] if "bindVerb" in each]
 
     assert examples

@@ -15,7 +15,7 @@ from tests.support.harness.rollout_guide import FILES, ROOT, Shell, blocks, guid
 ALERTS: Final = ROOT / "deploy" / "alerts" / "replicas.yaml"
 CALLED: Final = re.compile(r"springtide replicas ([a-z-]+)")
 WORDS_MIN: Final = 6
-SECTION: Final = re.compile(r"^### (Springtide\w+)\n(.*?)(?=^##|\Z)", re.MULTILINE | re.DOTALL)
+SECTION: Final = re.compile(r"^## (Springtide\w+)\n(.*?)(?=^##|\Z)", re.MULTILINE | re.DOTALL)
 
 
 def documents(path: Path) -> list[Any]:
@@ -64,7 +64,7 @@ def test_every_command_of_the_guide_is_one_that_there_is(
 def test_every_alert_has_its_paragraph_with_commands_and_remedy() -> None:
     (file,) = documents(ALERTS)
     promised = [each["alert"] for group in file["groups"] for each in group["rules"]]
-    sections = dict(SECTION.findall(guide()))
+    sections = dict(SECTION.findall((ROOT / "docs/guides/replicas-runbooks.md").read_text("utf-8")))
 
     assert list(sections) == promised
     for name, text in sections.items():
@@ -75,6 +75,6 @@ def test_every_alert_has_its_paragraph_with_commands_and_remedy() -> None:
 
 
 def test_an_alert_leads_to_its_paragraph() -> None:
-    page = (ROOT / "docs" / "replicas-manifest.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "reference/replicas-manifest.md").read_text(encoding="utf-8")
 
-    assert "replicas-rollout.md#when-an-alert-fires" in page
+    assert "replicas-runbooks.md" in page

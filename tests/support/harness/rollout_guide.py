@@ -14,7 +14,7 @@ from tools.kubectl import MISSING as KUBECTL_MISSING
 from tools.kubectl import find_kubectl
 
 ROOT: Final = Path(__file__).resolve().parents[3]
-GUIDE: Final = ROOT / "docs" / "replicas-rollout.md"
+GUIDE: Final = ROOT / "docs" / "guides/replicas-rollout.md"
 FILES: Final = ROOT / "examples" / "replicas-rollout"
 BLOCK: Final = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND_S_MAX: Final = 60

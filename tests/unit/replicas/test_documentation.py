@@ -13,5 +13,5 @@ DOCS: Final = Path(__file__).resolve().parents[3] / "docs"
 def test_the_library_guide_shows_the_example_that_is_tested(name):
     example = (DOCS.parent / "examples" / "echo" / name).read_text(encoding="utf-8")
 
-    assert example in (DOCS / "replicas-library.md").read_text(encoding="utf-8")
+    assert example in (DOCS / "guides/embed-replicas.md").read_text(encoding="utf-8")
     assert set(re.findall(r"(?:from|import) (springtide\S*)", example)) <= {"springtide.replicas"}

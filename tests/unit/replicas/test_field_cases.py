@@ -199,14 +199,11 @@ def test_fc_070_the_last_tenth_is_reached_exactly(current: int, expected: int) -
 
 
 def test_fc_070_how_numbers_are_made_exact_is_documented() -> None:
-    manifest, adapter = (
-        (ROOT / "docs" / name).read_text(encoding="utf-8")
-        for name in ("replicas-manifest.md", "adapter.md")
-    )
+    manifest = (ROOT / "docs/reference/replicas-manifest.md").read_text(encoding="utf-8")
 
-    assert '`tolerance: "0"` both ways, so that 11 is reached from 10.' in manifest
+    assert '`tolerance: "0"` is set in both directions.' in manifest
     assert "--tolerance-fallback cluster-flag" in manifest
-    assert "With the default of a tenth, 11 is never reached from 10." in adapter
+    assert "never scales from 10 to 11" in manifest
 
 
 @pytest.mark.parametrize(("age_s", "replicas"), [(500, 17), (610, 16)])

@@ -22,7 +22,7 @@ from tests.support.builders.replica_manifests import (
 )
 
 ROOT = Path(__file__).resolve().parents[4]
-PAGE = (ROOT / "docs" / "replicas-manifest.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "reference/replicas-manifest.md").read_text(encoding="utf-8")
 AUTHORITY = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n"
 Captured = pytest.CaptureFixture[str]
 

@@ -8,7 +8,7 @@ from springtide.apps.simulation.sessions import build_context, filter_simulation
 from springtide.engine.simulation.bounds import SimulationBounds
 from tests.support.harness.simulation_service import PODS, Json, read, reasons
 
-PAGE = Path(__file__).resolve().parents[5] / "docs" / "simulation.md"
+PAGE = Path(__file__).resolve().parents[5] / "docs" / "reference/simulation-api.md"
 
 
 def examples() -> list[str]:
@@ -40,10 +40,10 @@ def test_the_bounds_are_those_that_are_told() -> None:
 
     for told in (
         f"{bounds.operations_max:,} changes",
-        f"{bounds.answers_bytes_max >> 20} MiB of answers",
+        f"{bounds.answers_bytes_max >> 20} MiB of responses",
         f"{bounds.lease_s:.0f} s",
         f"{bounds.lease_s_max / 60:.0f} minutes",
-        f"{bounds.sessions_per_client_max} sessions a client",
+        f"{bounds.sessions_per_client_max} sessions per client",
         f"{bounds.session_nodes_max:,} nodes",
         f"{bounds.session_pods_max:,} pods",
         f"{bounds.batch_max:,} items",

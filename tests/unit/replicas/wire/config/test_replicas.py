@@ -453,7 +453,7 @@ def test_c_8_the_deployment_that_is_shipped_has_careful_values() -> None:
 
 
 def test_the_example_of_the_page_is_read_and_careful() -> None:
-    page = (ROOT / "docs/replicas.md").read_text("utf-8")
+    page = (ROOT / "docs/concepts/replicas.md").read_text("utf-8")
     _, _, rest = page.partition("```yaml\n")
     example = yaml.safe_load(rest.partition("```")[0])
 
