@@ -101,8 +101,8 @@ FAMILIES: Mapping[str, Callable[[DeviceConfig, PlacementPolicies], DeviceFamily]
 def default_device_config() -> dict[str, object]:
     """Return a device configuration that is equivalent to having none."""
     config: dict[str, object] = {"nvidia": {}}
-    family: type[StandardFamily]
-    for family in (ascend.Ascend, *STANDARD_FAMILIES):
+    families: list[type[StandardFamily]] = [ascend.Ascend, *STANDARD_FAMILIES]
+    for family in families:
         own, shared = family.default_section(), config.get(family.section)
         config[family.section] = (
             own | shared if isinstance(own, dict) and isinstance(shared, dict) else own

@@ -170,7 +170,7 @@ class PodDeviceRequest(Protocol):
     def __hash__(self) -> int: ...
 
 
-class DeviceFamily(Protocol):
+class DeviceFamily(Hashable, Protocol):
     """One kind of accelerator. Parameters named `ask` take its `PodDeviceRequest`."""
 
     @property

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from springtide.model.device import Device
 from springtide.wire.hami.errors import MalformedAnnotationError
-from springtide.wire.hami.numbers import quoted, read_bool, read_int, read_int32
+from springtide.wire.hami.numbers import INT32_MAX, quoted, read_bool, read_int, read_int32
 
 _SHORT, _LONG = 7, 9
 _DEFAULT_MODE = "hami-core"
@@ -42,6 +42,8 @@ def _device(piece: str) -> Device:
     cores = read_int32(fields[3], "core")
     is_healthy = read_bool(fields[6], "health")
     numa = read_int(fields[5], "numa")
+    if abs(numa) > INT32_MAX:
+        raise MalformedAnnotationError(f"numa field is out of range: {numa}")
     index, mode = _position(fields[_SHORT:])
     return Device(
         id=fields[0],

@@ -107,7 +107,7 @@ def _device(fields: JsonFields) -> Device:
         memory_mib=fields.int32("devmem"),
         cores=fields.int32("devcore"),
         type=fields.text("type"),
-        numa=fields.integer("numa"),
+        numa=fields.int32("numa"),
         mode=fields.text("mode"),
         is_healthy=fields.flag("health"),
         mig_profiles=tuple(_profile(item) for item in fields.elements("migProfiles")),
