@@ -1,4 +1,3 @@
-use_index_title: true
 nav:
   - Home: index.md
   - getting-started

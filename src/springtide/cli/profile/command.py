@@ -50,7 +50,7 @@ device. Accepts the same input as 'springtide plan', including a live cluster wi
 
 \b
   springtide profile check profiles.yaml -f dump.json
-  springtide profile check profiles.yaml -A
+  springtide profile check profiles.yaml --context prod
 
 Exit codes: 0 no node differs from its profile (unregistered nodes are not counted), 1 some differ or a
 stored profile is invalid, 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes denied.

@@ -1,0 +1,4 @@
+nav:
+  - Commands: cli
+  - configuration
+  - "*"
