@@ -48,7 +48,7 @@ def recorded_families(
 
 def has_random_groups(scenario: Json) -> bool:
     """Return whether HAMi breaks ties between groups of devices randomly in this scenario."""
-    return scenario["id"].startswith(("ascend", "metax-sgpu", "vastai", "mixed"))
+    return str(scenario["id"]).startswith(("ascend", "metax-sgpu", "vastai", "mixed"))
 
 
 @cache

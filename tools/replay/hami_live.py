@@ -523,7 +523,7 @@ class SchedulerReplay:
             pairs.append(("annotations", forms[0], forms[1]))
         return pairs
 
-    def _forms(self, annotations: Mapping[str, str]) -> dict[str, object]:
+    def _forms(self, annotations: Mapping[str, Any]) -> dict[str, object]:
         return comparable(annotations, self.kinds, is_any_order=self.is_any_order)
 
     def _of_bind(self, done: Any, step: Json, outcome: Json) -> list[tuple[str, object, object]]:

@@ -70,6 +70,7 @@ def test_separators_alone_hold_no_device(text: str) -> None:
             "DCU-0,10,7680,100,DCU-K100,0,true,-1,hami-core:",
             "index field must not be negative: -1",
         ),
+        ("DCU-0,10,7680,100,DCU-K100,4294967296,true:", "numa field is out of range: 4294967296"),
     ],
 )
 def test_faults_keep_their_words(text: str, fault: str) -> None:
