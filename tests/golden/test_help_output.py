@@ -4,10 +4,10 @@ from pathlib import Path
 
 import click
 import pytest
-from tools.command_pages import leaves
 
 from springtide.cli.main import springtide
 from tests.golden.expected import assert_golden
+from tools.pages.commands import leaves
 
 GOLDEN = Path(__file__).resolve().parent / "help"
 

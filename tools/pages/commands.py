@@ -14,11 +14,10 @@ COMMON_USES_MIN = 5
 
 
 def pages(root=springtide):
-    leaves = dict(_leaves(root, ()))
-    uses = Counter(row for command in leaves.values() for row in _options(command))
+    uses = Counter(row for command in leaves(root).values() for row in _options(command))
     common = [row for row, count in uses.items() if count >= COMMON_USES_MIN]
     found, links = {}, []
-    for path, command in leaves.items():
+    for path, command in _walk(root, ()):
         name = " ".join((root.name, *path))
         blocks = found.setdefault(f"reference/cli/{path[0]}.md", [f"# {root.name} {path[0]}"])
         if len(path) > 1:
@@ -35,7 +34,12 @@ def pages(root=springtide):
     return found
 
 
-def _leaves(command, path):
+def leaves(root=springtide):
+    """Return the runnable commands by full name, such as `profile check`."""
+    return {" ".join(path): command for path, command in _walk(root, ())}
+
+
+def _walk(command, path):
     if not isinstance(command, click.Group):
         yield path, command
         return
@@ -43,7 +47,7 @@ def _leaves(command, path):
     for name in command.list_commands(context):
         child = command.get_command(context, name)
         if not child.hidden:
-            yield from _leaves(child, (*path, name))
+            yield from _walk(child, (*path, name))
 
 
 def _describe(name, command, common):

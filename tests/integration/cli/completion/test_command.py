@@ -10,7 +10,6 @@ from pathlib import Path
 import click
 import pytest
 from click.shell_completion import ShellComplete
-from tools.command_pages import leaves
 
 from springtide.cli.bench.options import TRACES
 from springtide.cli.completion import run as completing
@@ -18,6 +17,7 @@ from springtide.cli.completion.command import SHELLS
 from springtide.cli.main import run, springtide
 from springtide.cli.plan.command import EXPANDERS, FORMATS
 from tests.support.harness.entry_points import install_entry_points
+from tools.pages.commands import leaves
 
 PATIENCE_S = 20
 HAMI = ("binpack", "default", "spread")
