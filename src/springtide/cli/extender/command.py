@@ -218,7 +218,7 @@ def extender_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     cls=SectionedCommand,
     sections={
         "Server": "--http_bind --cert_file --key_file --client-ca-file --access-mode",
-        "Scheduling": "--scheduler-name --node-* --gpu-* --force-* --device-* --enable-ascend",
+        "Scheduling": "--scheduler-name --node-* --gpu-* --force-* --device-* --enable-* --sgpu-*",
         "Leader election": "--leader-elect*",
         "Monitoring": "--metrics-bind-address --legacy-metrics --v",
         "Simulation": "--simulation-* --profile-file",
