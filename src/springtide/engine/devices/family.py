@@ -6,6 +6,7 @@ succeeds. On other accepted rows, only `place` decides.
 """
 
 from collections.abc import Hashable, Mapping
+from functools import lru_cache
 from typing import Final, Protocol
 
 import msgspec
@@ -21,7 +22,7 @@ from springtide.model.device_columns import DeviceColumns
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
-from springtide.model.resources import AmountList, Resources
+from springtide.model.resources import AmountList, Resources, lookup
 
 ACCEPTED, ABSENT = 0, 255
 
@@ -88,12 +89,14 @@ MUTEX_LOCK: Final = NodeLockSpec(NODE_LOCK)
 
 
 class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
-    """How the nodes of one kind of device tell what they have, and that somebody looks after it.
+    """How nodes register the devices of one chip model.
 
-    `annotations` are what the device plugin registers in, the first of them the devices, `handshake`
-    is what scheduler and plugin overwrite in turn, and `count` the resource that the kubelet counts.
-    A plugin that `is_counted` never answers a handshake: it is there as long as the kubelet counts devices.
+    The inventory comes from the node's `annotations`, `capacity` and `labels`. The devices are
+    counted by the first `capacity` resource if there is one, and else listed in the first annotation.
     With `allows_empty`, an empty list removes the devices; otherwise the previous list stays in use.
+
+    Scheduler and device plugin overwrite the `handshake` annotation in turn. `count` is the resource
+    that the kubelet advertises. A plugin that `is_counted` is alive as long as that is not zero.
     """
 
     word: str
@@ -103,6 +106,27 @@ class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
     is_counted: bool = False
     allows_empty: bool = True
     lock: NodeLockSpec | None = MUTEX_LOCK
+    capacity: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
+
+    @property
+    def source(self) -> str:
+        """Return the resource that counts the devices, or the annotation that lists them."""
+        return (self.capacity or self.annotations)[0]
+
+    def is_on(self, node: Node) -> bool:
+        """Return whether the node has such a registration, valid or not."""
+        if self.capacity:
+            return lookup(node.capacity, self.capacity[0]) is not None
+        return self.annotations[0] in node.annotations
+
+    def inputs(self, node: Node) -> tuple[str | None, ...]:
+        """Return the values that determine the node's inventory, those of `annotations` first."""
+        return (
+            *map(node.annotations.get, self.annotations),
+            *map(node.labels.get, self.labels),
+            *[str(lookup(node.capacity, name)) for name in self.capacity],
+        )
 
 
 class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,7 +137,10 @@ class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
 
     is_taken: bool = False
     environment: tuple[tuple[str, str, str], ...] = ()
+    default_environment: tuple[tuple[str, str, str], ...] = ()
+    """Variables that are added only to containers that do not set them."""
     runtime_class: str = ""
+    annotations: tuple[tuple[str, str], ...] = ()
 
 
 class PodDeviceRequest(Protocol):
@@ -143,7 +170,7 @@ class PodDeviceRequest(Protocol):
     def __hash__(self) -> int: ...
 
 
-class DeviceFamily(Protocol):
+class DeviceFamily(Hashable, Protocol):
     """One kind of accelerator. Parameters named `ask` take its `PodDeviceRequest`."""
 
     @property
@@ -272,3 +299,13 @@ class DeviceFamily(Protocol):
     def detail(self, ask: Hashable, inventory: Inventory, refusal: Rejection) -> str:
         """Describe a rejection with the requested and available amounts."""
         ...
+
+
+def recorded_on(pod: Pod, families: Mapping[str, DeviceFamily]) -> Mapping[str, DeviceFamily]:
+    """Return the families that have written an annotation on the pod; the others decode nothing."""
+    return _writers(tuple(pod.annotations), *families.values()) if pod.annotations else {}
+
+
+@lru_cache(maxsize=256)
+def _writers(keys: tuple[str, ...], *families: DeviceFamily) -> Mapping[str, DeviceFamily]:
+    return {each.name: each for each in families if not each.written_annotations().isdisjoint(keys)}
