@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.base.clock import Clock
 from springtide.engine.devices.reasons import DeviceReason
+from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange, smallest_first
 from springtide.engine.explain.device_messages import describe_device_rejection
 from springtide.engine.explain.device_results import cells_of, confirmed_rows
@@ -131,7 +132,12 @@ def _describe_shortage(
     if family is None:
         return describe_plugin_rejection(pod_class, refusal, tables.ledger, rows) or refusal.detail
     cells = cells_of(tables, pod_class, refusal.rule, rows)
-    detail = describe_device_rejection(refusal, cells, family.wishes(pod)) or refusal.detail
+    amounts, hints = family.wishes(pod), None
+    inventory = tables.ledger.inventories_at(rows[0]).get(family.name)
+    if isinstance(family, StandardFamily) and inventory and cells:
+        ask = next(each for each in pod_class.asks if each.family == family.name)
+        amounts, hints = family.amounts_on(ask, inventory.devices[0]), family.hints
+    detail = describe_device_rejection(refusal, cells, amounts, hints) or refusal.detail
     if DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE in refusal.text:
         # Only the family knows whether the card is full or its geometries are not configured.
         ask = next(each for each in pod_class.asks if each.family == refusal.rule)
