@@ -6,10 +6,14 @@ both for one plan.
 
 from collections.abc import Mapping
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
 from springtide.model.pod import Owner, Pod
+
+HELD_REASONS: Final = frozenset({"WaitingForPreemption", "WaitingForPreviousNode", "Restarting"})
+"""PodScheduled reasons of the gang scheduler that cannot be derived from the cluster's objects."""
 
 
 class GangApi(StrEnum):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from springtide.engine.gang.shortfall import shortfall
 from springtide.engine.gang.target import ExistingNodes
-from springtide.model.gang import Gang
+from springtide.model.gang import HELD_REASONS, Gang
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.report import GangPlaces
@@ -23,6 +23,8 @@ def find_policy_jobs(found: DecodedInput, state: ClusterState) -> "PolicyJobs | 
     """Return the jobs with gang policies, or None if the input uses none."""
     if not (
         found.config_maps
+        or found.queues
+        or any(pod.scheduled_reason in HELD_REASONS for pod in state.picture.waiting)
         or any(names_policy(each.annotations) for each in found.pod_groups)
         or any(names_policy(pod.annotations) for pod in state.picture.waiting)
     ):

@@ -4,6 +4,7 @@ A policy applies to a job that names one, and to NPU jobs if the input has MindC
 Other pods are evaluated by the Kubernetes filters and device families alone.
 """
 
+from functools import cached_property
 from typing import Final
 
 import numpy as np
@@ -11,9 +12,11 @@ from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods, validate_job
 from springtide.engine.gang_scheduler.history import History
+from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.headroom.result import ClassHeadroom
-from springtide.model.gang_job import Assignment, Job, Waiting, WaitReason
+from springtide.model.gang import HELD_REASONS
+from springtide.model.gang_job import DEFAULT_QUEUE, Assignment, Job, Waiting, WaitReason
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
@@ -61,6 +64,8 @@ class PolicyJobs:
 
     def places(self, pod: Pod) -> GangPlaces | None:
         """Return how much of a pod's job fits on its own, or None if no policy applies."""
+        if pod.uid in self._held:
+            return self._held[pod.uid]
         job, _ = self._tasks.get(pod.uid, (None, None))
         if job is None or not job.pending:
             return None
@@ -95,6 +100,32 @@ class PolicyJobs:
         rejections.append((_NO_CHIPS, np.flatnonzero(is_reduced)))
         return replace(headroom, counts=counts, refusals=rejections)
 
+    @cached_property
+    def _held(self) -> dict[str, GangPlaces]:
+        """Return, by pod uid, the jobs that wait for their queue or for other pods to leave."""
+        jobs = [job for job in self.session.jobs.values() if job.pending]
+        queued = [job for job in self.session.jobs.values() if _is_queued(job)]
+        shares = QueueShares(self.session, (), queued) if self.session.input.queues else None
+        held: dict[str, GangPlaces] = {}
+        for job in jobs:
+            pod, constraint = job.pending[0].pod, ""
+            if pod.scheduled_reason in HELD_REASONS:
+                constraint = pod.scheduled_message
+            elif shares and _is_queued(job) and not (constraint := shares.problem(job)):
+                admitted, limit = shares.admit(job)
+                if not admitted.pending or missing_pods(job, admitted.pending):
+                    constraint = limit
+            if constraint:
+                places = GangPlaces(
+                    name=job.key,
+                    minimum=job.minimum,
+                    running=len(job.running) + job.succeeded,
+                    short_by=max(missing_pods(job, ()), 1),
+                    constraint=constraint,
+                )
+                held |= {task.pod.uid: places for task in job.pending}
+        return held
+
     def _place(self, job: Job) -> GangPlaces:
         result, short_by, constraint = allocate_job(self.session, job), 0, ""
         if isinstance(result, Waiting):
@@ -114,6 +145,16 @@ def describe_waiting(waiting: Waiting) -> str:
     """Return why a job waits, as a clause."""
     prefix = "the job is invalid: " if waiting.reason is WaitReason.INVALID else ""
     return prefix + waiting.message.rstrip(".")
+
+
+def _is_queued(job: Job) -> bool:
+    """Return whether a job is known to be in a queue; the pods of other schedulers are not."""
+    reasons = {task.pod.scheduled_reason for task in job.tasks}
+    return (
+        bool(job.group and job.group.queue)
+        or job.queue != DEFAULT_QUEUE
+        or WaitReason.QUEUE in reasons
+    )
 
 
 def _not_applied(job: Job, found: DecodedInput) -> InputProblem:

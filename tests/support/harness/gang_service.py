@@ -1,7 +1,6 @@
 """Runs the gang scheduler's services on an in-memory cluster, in virtual time."""
 
 import asyncio
-import functools
 import json
 from contextlib import asynccontextmanager
 
@@ -12,15 +11,10 @@ from springtide.runtime.service import freeze_heap_after
 from springtide.state.informers import ClusterInformers
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import KINDS, ObjectStore
-from tests.support.fakes.virtual_time import LoopClock, run
+from tests.support.harness.autoscaler import VirtualCalendar
 from tests.support.harness.gang_cluster import GangCluster
 
 PLACES = {kind: place for place, kind in KINDS.items()}
-
-
-class _Clock(LoopClock):
-    def unix_s(self):
-        return 1_800_000_000 + self.monotonic_s()
 
 
 async def _inline(work):
@@ -84,8 +78,8 @@ class LiveGangs(MemoryCluster):
             cluster=self,
             informers=ClusterInformers(self, log=log, with_preferences=True),
             settings=GangSettings(scheduler_name="volcano", namespace="default", **settings),
-            clock=_Clock(),
-            calendar=_Clock(),
+            clock=VirtualCalendar(),
+            calendar=VirtualCalendar(),
             log=log,
             offload=_inline,
         )
@@ -104,11 +98,3 @@ class LiveGangs(MemoryCluster):
             for task in tasks:
                 task.cancel()
         assert not [facts for event, facts in self.logged if event == "bug"]
-
-
-def in_virtual_time(test):
-    @functools.wraps(test)
-    def wrapper(**arguments):
-        run(test(**arguments))
-
-    return wrapper

@@ -5,7 +5,7 @@ may borrow beyond its fair share up to its limit; reclaim takes only what was bo
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -45,8 +45,10 @@ def requested(tasks: Iterable[Task], resource: str) -> int:
 class QueueShares:
     """The accounts of one cycle. If the input has no Queue at all, every name has weight 1."""
 
-    def __init__(self, session: Session, pending: Sequence[Job]) -> None:
-        jobs = session.jobs.values()
+    def __init__(
+        self, session: Session, pending: Sequence[Job], jobs: Collection[Job] = ()
+    ) -> None:
+        jobs = jobs or session.jobs.values()
         queues = {each.name: each for each in session.input.queues}
         for name in {DEFAULT_QUEUE} if queues else {job.queue for job in jobs}:
             queues.setdefault(name, Queue(name=name))

@@ -5,12 +5,19 @@ from asyncio import sleep
 
 import pytest
 
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.run import run as why
 from springtide.edge.cluster import ClusterTimeoutError, ForbiddenError
 from springtide.model.npu import ASCEND_910
+from springtide.wire.documents import decode
+from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
+from springtide.wire.source import InputSource
+from tests.support.fakes.cloud import Pool
 from tests.support.fakes.kubernetes.device_plugin import pending_annotations
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
+from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
 from tests.support.harness.gang_cluster import GangCluster
-from tests.support.harness.gang_service import PLACES, LiveGangs, in_virtual_time
+from tests.support.harness.gang_service import PLACES, LiveGangs
 
 GPU = "nvidia.com/gpu"
 
@@ -191,3 +198,51 @@ async def test_unreadable_input_is_not_a_fault(damage):
         await sleep(120)
 
     assert live.placement() == {"job-0": "a"}
+
+
+@in_virtual_time
+async def test_the_autoscaler_adds_the_nodes_that_a_gang_waits_for():
+    scaled, objects = AutoscaledCluster(a=Pool()), GangCluster()
+    live = LiveGangs(objects)
+    live.store = scaled.store
+    for rank in range(3):
+        annotations = {GANG_ANNOTATION: "job", GANG_SIZE_ANNOTATION: "3"}
+        objects.add_pod(f"job-{rank}", {"cpu": 20}, annotations=annotations)
+    live.create(objects)
+    scaled.start()
+    await sleep(60)
+    assert scaled.targets == {"a": 0}
+
+    async with live.running():
+        for _ in range(4):
+            await sleep(40, scaled.cloud.tick())
+
+    assert scaled.targets == {"a": 3}
+    assert set(live.placement().values()) == {"a-1", "a-2", "a-3"}
+
+
+@in_virtual_time
+async def test_why_names_the_queue_or_the_preemption():
+    objects = GangCluster("a", "b")
+    objects.add_queue("small", capability={ASCEND_910: 4})
+    objects.add_job("low")
+    live = LiveGangs(objects)
+    live.store.protected.add("low-0")
+    async with live.running() as context:
+        live.submit("high", 2, spec={"priority": 9})
+        live.submit("limited", queue="small")
+        await sleep(3)
+    dump = json.dumps(
+        [
+            each
+            for kind in ("Node", "Pod", "PodGroup", "Queue")
+            for each in live.store.listed(PLACES[kind])
+        ]
+    )
+
+    report = why(decode([InputSource("dump", dump.encode())]), WhyRequest(), clock=context.clock)
+
+    assert {pod.gang.constraint for pod in report.pods} == {
+        "waiting for the evicted pods of default/low to leave a, b",
+        f"queue small is limited to 4 {ASCEND_910} and uses 0; the job needs 8",
+    }

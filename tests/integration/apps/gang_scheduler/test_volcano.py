@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from springtide.model.npu import ASCEND_910
+from tests.support.harness.autoscaler import in_virtual_time
 from tests.support.harness.gang_cluster import GangCluster
-from tests.support.harness.gang_service import PLACES, LiveGangs, in_virtual_time
+from tests.support.harness.gang_service import PLACES, LiveGangs
 
 RECORDED = Path(__file__).parents[3] / "recorded" / "volcano"
 
