@@ -10,6 +10,9 @@ import msgspec
 
 from springtide.model.pod import Pod
 
+VOLCANO_GENERATED_PREFIX = "podgroup-"
+"""Starts the names of the groups that Volcano generates for pods without one."""
+
 
 class GangApi(StrEnum):
     """The API group that declares a gang; `ANNOTATION` is Springtide's own."""

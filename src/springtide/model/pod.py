@@ -120,6 +120,8 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `made_claims`: generated ResourceClaims by pod claim name; an empty one was not needed.
     - `gang_links`: gang references; the first that resolves is used.
     - `preferences`: populated only when decoding for scoring.
+    - `deleted`, `grace_s`: the deletion timestamp and the termination grace period.
+    - `local_volumes`: the names of hostPath and disk-backed emptyDir volumes.
     """
 
     namespace: str
@@ -146,6 +148,10 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     # Read by the scopes of a ResourceQuota.
     priority_class: str = ""
     has_deadline: bool = False
+    # Read by scale-down.
+    deleted: str = ""
+    grace_s: int | None = None
+    local_volumes: tuple[str, ...] = ()
 
     @property
     def key(self) -> str:

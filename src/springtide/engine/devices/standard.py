@@ -208,7 +208,7 @@ class StandardFamily:
         use = [name for request in requests for name in request.use_ids or ()]
         avoid = [name for request in requests for name in request.avoid_ids or ()]
         return {
-            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} asked",
+            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} requested",
             DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
             DeviceReason.CARD_INSUFFICIENT_MEMORY: detail.memory(memory_mib, devices),
             DeviceReason.CARD_INSUFFICIENT_CORE: detail.cores(cores, cores_total),
@@ -307,7 +307,7 @@ class StandardFamily:
         chips = self._chips_of(portion.types)
         if len(chips) != 1:
             known = ", ".join(chip.word for chip in self.chips)
-            return self.reject(f"a pod asks for one kind of {self.name} chip: {known}")
+            return self.reject(f"a pod must request one kind of {self.name} chip: {known}")
         (chip,) = chips
         amounts = [(chip.count_name, portion.count)]
         if portion.memory_mib:

@@ -29,12 +29,12 @@ def held_by(holder: str, *, renewed: str = "2026-01-01T00:00:00.000000Z") -> Obj
 
 
 def beside(host: str) -> LeaderElectionConfig:
-    """Return who goes by the kube-scheduler of its host."""
+    """Return a configuration that follows the colocated kube-scheduler."""
     return LeaderElectionConfig(namespace=SPACE, name=LEASE.name, identity=host)
 
 
 def standing(identity: str) -> LeaderElectionConfig:
-    """Return who stands for a lease of its own."""
+    """Return a configuration that competes for its own Lease."""
     return LeaderElectionConfig(namespace=SPACE, name="own", identity=identity, is_beside=False)
 
 
@@ -82,10 +82,10 @@ def test_one_of_two_replicas_decides_and_the_other_takes_over() -> None:
             former = await one.filter(world.pod("p1"), "a")
 
             assert first["NodeNames"] == ["a"]
-            assert "does not lead" in follower["Error"]
+            assert "is not the leader" in follower["Error"]
             assert reviewed["response"]["status"]["code"] == 400
             assert second["NodeNames"] == ["a"]
-            assert "does not lead" in former["Error"]
+            assert "is not the leader" in former["Error"]
             assert len(list(two.live.holders.all())) == 2
             two.live.ledger.check()
 
@@ -131,7 +131,7 @@ def test_replicas_elect_one_that_gives_the_lease_back_at_its_end() -> None:
                 second = await two.filter(world.pod("p2"), "a")
 
                 assert first["NodeNames"] == ["a"]
-                assert "does not lead" in follower["Error"]
+                assert "is not the leader" in follower["Error"]
                 assert second["NodeNames"] == ["a"]
                 assert len(list(two.live.holders.all())) == 2
         lease = world.store.read(LEASE_PLACE, SPACE, "own")

@@ -36,7 +36,7 @@ def run(work: Coroutine[Any, Any, None]) -> None:
 
 
 class Echo:
-    """Says how large a body was, or why it was not read, and who sent it."""
+    """Responds with the body size or read error, and the client's identity."""
 
     def __init__(self, *, size_max: int = 1 << 20, time_s_max: float = 10.0, room: int = 1 << 30):
         self._limits = BodyLimits(size_max=size_max, time_s_max=time_s_max)
@@ -76,7 +76,7 @@ def test_a_body_that_is_announced_as_too_large_is_not_waited_for() -> None:
         ):
             writer.write(head("POST", "/", length=1 << 40))
 
-            assert (await read_response(reader)).body == b"TooLarge"
+            assert (await read_response(reader)).body == b"BodyTooLargeError"
             assert await reader.read() == b""
 
     run(work())
@@ -91,7 +91,7 @@ def test_a_body_that_turns_out_too_large_is_cut_off() -> None:
             writer.write(head("POST", "/", extra="Transfer-Encoding: chunked\r\n"))
             writer.write(b"b\r\n01234567890\r\n")
 
-            assert (await read_response(reader)).body == b"TooLarge"
+            assert (await read_response(reader)).body == b"BodyTooLargeError"
             assert await reader.read() == b""
 
     run(work())
@@ -105,7 +105,7 @@ def test_a_body_that_does_not_come_is_given_up() -> None:
         ):
             writer.write(head("POST", "/", length=10) + b"12")
 
-            assert (await read_response(reader)).body == b"TooSlow"
+            assert (await read_response(reader)).body == b"BodyTimeoutError"
 
     run(work())
 
@@ -117,7 +117,7 @@ def test_bodies_share_the_room_that_there_is_and_give_it_back() -> None:
             connected(listener) as (reader, writer),
         ):
             writer.write(head("POST", "/", length=10) + b"0123456")
-            while (await call(listener, "POST", "/", b"0123456789")).body != b"Overloaded":
+            while (await call(listener, "POST", "/", b"0123456789")).body != b"BodyBudgetError":
                 pass
             writer.write(b"789")
 
@@ -195,14 +195,14 @@ def test_a_connection_serves_one_call_after_the_other() -> None:
 
 @pytest.mark.parametrize("address", ["8080", "host:", "1.2.3.4:70000", ":x"])
 def test_an_address_that_makes_no_sense_is_told(address: str) -> None:
-    with pytest.raises(ListenError, match="no address"):
+    with pytest.raises(ListenError, match="not a valid listen address"):
         open_listener(address)
 
 
 def test_an_address_that_is_taken_is_told() -> None:
     taken = open_listener("127.0.0.1:0")
 
-    with taken.socket, pytest.raises(ListenError, match="stop what uses it"):
+    with taken.socket, pytest.raises(ListenError, match="stop the process that uses it"):
         open_listener(f"127.0.0.1:{taken.port}")
 
 
@@ -280,7 +280,7 @@ def test_files_that_make_no_certificate_are_told(tmp_path: Path) -> None:
 
     pair.certificate.write_text("no")
     pair.key.write_text("certificate")
-    with pytest.raises(CertificateError, match="Give the PEM files"):
+    with pytest.raises(CertificateError, match="Provide a PEM certificate"):
         ServerCertificates(pair.files())
 
 

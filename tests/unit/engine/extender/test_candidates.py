@@ -43,7 +43,6 @@ def uid(name: str) -> str:
 
 
 def asking(name: str, gpumem: int) -> Pod:
-    """Return a pod that asks for so much of one card."""
     return replace(stored(pod(name, gpu=1, gpumem=gpumem)), uid=uid(name))
 
 
@@ -103,7 +102,7 @@ def test_a_bind_to_a_node_that_has_filled_up_fails_with_its_reason_and_holds_not
 
     assert first == ""
     assert second == (
-        "node n1 does not take pod default/b (1/1 CardInsufficientMemory): it is scheduled again"
+        "node n1 cannot fit pod default/b (1/1 CardInsufficientMemory); it will be rescheduled"
     )
     assert cluster.used("n1") == {"GPU-n1": (1, 12000, 0)}
     assert uid("b") not in cluster.live.holders
@@ -119,7 +118,7 @@ def test_a_bind_to_a_node_without_devices_fails_with_its_reason() -> None:
     error = cluster.bind(uid("train"), "bare")
 
     assert error is not None
-    assert "node bare does not take pod default/train (node unregistered)" in error
+    assert "node bare cannot fit pod default/train (node unregistered)" in error
 
 
 @pytest.mark.parametrize("failing", [PatchPod, CreateBinding])
@@ -151,7 +150,7 @@ def test_what_a_failed_bind_has_written_counts_no_more_when_it_is_heard_of_late(
     cluster.fail_bind_without_cleanup(train.uid, "n1")
     written = NODE in cluster.pods[train.uid].annotations
 
-    # kube-scheduler has not heard of it either.
+    # kube-scheduler has not seen it either.
     again = cluster.live.filter(train, ["n1", "n2"], now_s=cluster.now_s)
     cluster.tells = True
     cluster.tell_pod(train.uid)
@@ -264,7 +263,7 @@ def test_what_is_held_for_a_pod_already_is_preferred_alone() -> None:
 
 def test_nodes_that_only_look_as_if_they_took_the_pod_are_not_named() -> None:
     cluster = SchedulerCluster(OFFERS)
-    # Of two containers that ask for 9 GB the second finds no card there, which only placing tells.
+    # The second 9 GB container does not fit there, which only exact placement detects.
     small = [gpu_node(f"n{each:03}", card(f"GPU-{each}", memory=16000)) for each in range(150)]
     cluster.add(*small, gpu_node("z", *cards(2)))
     train = asking("train", 9000)

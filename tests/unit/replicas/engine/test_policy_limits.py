@@ -33,7 +33,7 @@ def reading(name: str, replicas: int | None, *, is_required: bool = True) -> Pol
 
 
 def walked(policy: MetricPolicy, wishes: list[int | None]) -> list[PolicyLimitResult]:
-    """Return what may be asked for after each evaluation, of which the first is at 20 s."""
+    """Return the limits after each evaluation, starting at 20 s."""
     windows, found = PolicyWindows(), []
     for turn, wish in enumerate(wishes, start=1):
         moment = PolicyLimitInput(expect=10, current=10, steady_ms=turn * 20_000)
@@ -96,7 +96,7 @@ def test_an_unknown_asks_for_nothing_and_blocks_a_whole_window() -> None:
 def test_what_is_held_back_is_told_with_its_policy() -> None:
     found = walked(STEPS, [20])
 
-    assert found[0].words == ("rooms asks for 20, and by its own limits for 14 now.",)
+    assert found[0].words == ("rooms suggests 20, but its own limits allow 14.",)
 
 
 def test_another_policy_is_not_held_back() -> None:

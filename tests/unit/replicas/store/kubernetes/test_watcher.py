@@ -34,7 +34,7 @@ SETS = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets"
 
 
 async def decide(place: FakeNamespace, status: ScalingStatus = DECIDED) -> None:
-    """Write a status as one who has no lock, while nobody has."""
+    """Write a status while the lock is free."""
     store = place.store("chat-9")
     there = await store.read_status()
     await store.put_status(StatusWrite(token=ABSENT, revision=there.revision, status=status))
@@ -92,8 +92,8 @@ def test_a_read_that_fails_is_away_although_the_watches_stand() -> None:
             await asyncio.sleep(CONFIRM_S + 10)
 
             kinds = [type(each).__name__ for each in told.all[mark:]]
-            assert kinds[0] == "Away"
-            assert kinds.count("Away") == 1
+            assert kinds[0] == "StoreUnavailable"
+            assert kinds.count("StoreUnavailable") == 1
             assert kinds.count("StatusRead") == kinds.count("MembersRead") == 1
             assert "Confirmed" in kinds
 
@@ -122,7 +122,7 @@ def test_a_status_whose_object_was_made_anew_is_told_as_absent_first() -> None:
         await decide(place)
         async with watching(place.store()) as told:
             mark = told.mark
-            # Both come at once, before anything of the first can be told.
+            # Both changes happen before the first is delivered.
             gone = place.objects.delete(CONFIG_MAPS, NAMESPACE, STATUS, {})
             anew = {"metadata": {"name": STATUS}, "data": gone["data"]}
             place.objects.create(CONFIG_MAPS, NAMESPACE, anew)
@@ -165,7 +165,7 @@ def test_without_the_right_to_read_them_ordinals_have_to_be_said() -> None:
 
     async def scene(place: FakeNamespace) -> None:
         place.refuse(SETS, 403, times=1)
-        with pytest.raises(StoreDeniedError, match=r"Grant get .* or give ordinals_start"):
+        with pytest.raises(StoreDeniedError, match=r"Grant get .* or set ordinals_start"):
             await place.store(ordinals_start=None).ordinals_start()
         assert await place.store(ordinals_start=5).ordinals_start() == 5
         assert await place.store(ordinals_start=None, kind="Deployment").ordinals_start() == 0
