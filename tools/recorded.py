@@ -126,8 +126,8 @@ def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
     if reason:
         return skipped(reason)
     differences = replay(case)
-    if differences and case["kind"] == "scale-up":
-        listed = autoscaler_scale_up.listed_difference(case)
+    if differences and case["kind"] in LISTED_DIFFERENCES:
+        listed = LISTED_DIFFERENCES[case["kind"]](case)
         if listed is not None:
             return skipped(listed)
     return compared(differences)
@@ -150,6 +150,10 @@ AUTOSCALER: Mapping[str, Callable[[Case], list[str]]] = {
     "cluster-state": autoscaler_cluster_state.replay_cluster_state,
     "scale-down": autoscaler_scale_down.replay_scale_down,
     "scale-up": autoscaler_scale_up.replay_scale_up,
+}
+LISTED_DIFFERENCES = {
+    "scale-down": autoscaler_scale_down.listed_difference,
+    "scale-up": autoscaler_scale_up.listed_difference,
 }
 REPLAYS: dict[str, Replay] = {
     "kube": replay_kube,

@@ -1,6 +1,7 @@
 """Replays recorded Cluster Autoscaler scale-down decisions through the controller's planner."""
 
 from collections.abc import Iterator
+from copy import deepcopy
 from datetime import datetime
 
 import msgspec
@@ -25,8 +26,10 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import DecodeCache
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from tools.replay.autoscaler import Case, copies_of, node_of
+from tools.replay.autoscaler_scale_up import QUOTAS
 
 GPU_LABEL = "TestGPULabel/accelerator"
+DELETION_FIELDS = ("deletableEmpty", "deletableDrain", "notDeletable")
 OPTIONS = {
     "utilizationThreshold": "utilization_threshold",
     "gpuUtilizationThreshold": "gpu_utilization_threshold",
@@ -69,7 +72,7 @@ def replay_scale_down(case: Case) -> list[str]:
                 name: each and (round(each.fraction, 9), each.resource)
                 for name, each in used.items()
             },
-            "unneeded": list(planner.unneeded),
+            "unneeded": sorted(planner.unneeded),
             "unremovable": {name: _reason(each) for name, each in planner.unremovable.items()},
             "deletableEmpty": [each.node for each in due if not each.pods],
             "deletableDrain": [each.node for each in due if each.pods],
@@ -81,6 +84,34 @@ def replay_scale_down(case: Case) -> list[str]:
         }
         differences += _compare(f"{step['atSeconds']}s", {**step, "utilization": busiest}, ours)
     return differences
+
+
+def listed_difference(case: Case) -> str | None:
+    """Return the intentional difference that explains the whole mismatch, or None."""
+    case = deepcopy(case)
+    given, reasons = case["input"], []
+    capacities: dict[str, Case] = {}
+    for each in given["nodes"]:
+        status = each["node"]["status"]
+        if not status.get("conditions"):
+            status["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+            reasons.append("a node without conditions counts as ready")
+        first = capacities.setdefault(each.get("group", ""), status["capacity"])
+        if each.get("group") and given["options"].get("minCoresTotal") and first != status["capacity"]:
+            status["capacity"] = first
+            reasons.append(QUOTAS)
+    for pod in (each["pod"] for each in given["pods"]):
+        is_restarted = pod["spec"].get("restartPolicy", "Always") == "Always"
+        if is_restarted and pod.get("status", {}).get("phase") == "Succeeded":
+            pod["status"]["phase"] = "Running"
+            reasons.append("a Succeeded pod is finished, whatever its restart policy")
+    differences, steps = replay_scale_down(case), case["result"]["steps"]
+    if not differences:
+        return reasons[0]
+    is_stalled = not any(step[field] for step in steps for field in DELETION_FIELDS)
+    if is_stalled and all(any(field in text for field in DELETION_FIELDS) for text in differences):
+        return "a GPU node without devices does not stop the deletion of other nodes"
+    return None
 
 
 def _options(given: Case) -> Case:

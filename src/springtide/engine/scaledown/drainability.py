@@ -125,9 +125,10 @@ class DrainRules:
         if self._controllers is None or owner is None or not options.skips_custom_controllers:
             return None
         replicas = self._controllers.get((owner.kind, pod.namespace, owner.name))
+        if owner.kind not in (("DaemonSet", "ReplicationController") if pod.is_daemon else _BUILT_IN):
+            return None
         if replicas is None:
-            is_listed = owner.kind == "DaemonSet" if pod.is_daemon else owner.kind in _BUILT_IN
-            return BlockingReason.CONTROLLER_NOT_FOUND if is_listed else None
+            return BlockingReason.CONTROLLER_NOT_FOUND
         is_short = owner.kind in _REPLICA_SETS and replicas < options.replicas_min
         return BlockingReason.MIN_REPLICAS if is_short else None
 

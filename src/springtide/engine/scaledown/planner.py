@@ -6,7 +6,7 @@ limits, so it is cheap to call without a new simulation.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import Final
+from math import inf
 
 from springtide.engine.scaledown.budgets import within_budgets
 from springtide.engine.scaledown.eligibility import EligibilityChecker
@@ -18,8 +18,6 @@ from springtide.engine.scaleup.quotas import ResourceCounts, node_counts, node_i
 from springtide.engine.templates.builder import is_node_ready
 from springtide.model.overlay import Overlay
 from springtide.model.provider import ProviderGroup
-
-_LOOP_S: Final = 10.0
 
 
 class ScaleDownPlanner:
@@ -36,6 +34,7 @@ class ScaleDownPlanner:
         self._removals: list[NodeRemoval] = []
         self._recheck_at_s: dict[str, float] = {}
         self._timers: dict[str, tuple[float, UnremovableReason]] = {}
+        self._updated_s, self._interval_s = -inf, inf
         self.memory = PlacementMemory()
         self._groups: Mapping[str, ProviderGroup] = {}
         self._registered: Counter[str] = Counter()
@@ -46,6 +45,8 @@ class ScaleDownPlanner:
     ) -> None:
         """Find the unneeded nodes, trying `candidates` in order; by default, all that may go."""
         ledger = cluster.tables.ledger
+        self._interval_s = min(self._interval_s, max(1.0, now_s - self._updated_s))
+        self._updated_s = now_s
         self.unremovable = {}
         self._groups, self._registered = cluster.groups, Counter(cluster.group_of.values())
         self._recheck_at_s = {name: at for name, at in self._recheck_at_s.items() if at > now_s}
@@ -63,7 +64,7 @@ class ScaleDownPlanner:
                 key=lambda name: (not _is_empty(cluster, name), name not in self.unneeded)
             )
         self._removals = sorted(
-            self._simulate(cluster, eligible, now_s), key=lambda each: each.node
+            self._simulate(cluster, eligible, now_s), key=lambda each: (bool(each.pods), each.node)
         )
         self.unneeded = {each.node: self.unneeded.get(each.node, now_s) for each in self._removals}
         self._timers = {}
@@ -147,7 +148,7 @@ class ScaleDownPlanner:
     ) -> list[NodeRemoval]:
         # Finding many more nodes than can be deleted at once would only lengthen the loop.
         per_loop = self._options.parallelism_max
-        loops = max(1, int(self._options.unneeded_s / _LOOP_S))
+        loops = max(1, int(self._options.unneeded_s / self._interval_s))
         wanted = min(len(self.unneeded) + 2 * per_loop, (loops + 1) * per_loop)
         removals = []
         overlay = Overlay(cluster.tables.ledger)

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
+import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.resource_names import PODS
@@ -23,8 +24,7 @@ _DRAINING: Final = Taint(key=DELETION_TAINT, effect="NoSchedule")
 class RemovalSimulator:
     """Removes nodes in an overlay, which the caller reverts.
 
-    `is_destination` marks the rows that may receive pods. `arrivals` has the pods moved to each row,
-    by the UIDs of their holdings.
+    `arrivals` has the pods moved to each row, by the UIDs of their holdings.
     """
 
     def __init__(
@@ -44,9 +44,10 @@ class RemovalSimulator:
             cluster.evictable.budgets, cluster.pod_groups, options, now_s, cluster.controllers
         )
         self.arrivals: dict[int, dict[str, Pod]] = defaultdict(dict)
-        self.is_destination = ~ledger.unschedulable[: ledger.count]
+        self._remaining = np.ones(ledger.count, np.bool_)
+        self._is_destination = ~ledger.unschedulable[: ledger.count]
         unusable = ledger.rows.keys() & {*cluster.deleting, *cluster.excluded}
-        self.is_destination[[*ledger.vacant, *(ledger.rows[name] for name in unusable)]] = False
+        self._is_destination[[*ledger.vacant, *(ledger.rows[name] for name in unusable)]] = False
 
     def pods_on(self, name: str) -> list[Pod]:
         """Return the node's own pods, then those moved to it."""
@@ -84,18 +85,19 @@ class RemovalSimulator:
         if self.is_reserved(name):
             return Unremovable(UnremovableReason.RESERVED)
         row, overlay = self._ledger.rows[name], self._overlay
-        allowed = self.is_destination.copy()
-        allowed[row] = False
+        remaining = self._remaining.copy()
+        remaining[row] = False
         overlay.fork()
         self._release(row)
-        placed = self._rescheduler.place([(pod, self.classify(pod)) for pod in pods], allowed)
+        classified = [(pod, self.classify(pod)) for pod in pods]
+        placed = self._rescheduler.place(classified, remaining & self._is_destination, remaining)
         if isinstance(placed, Pod):
             overlay.revert()
             return Unremovable(UnremovableReason.NO_PLACE, placed)
         if self._cluster.classifier.has_rules_between:
             overlay.vacate(row)
         overlay.commit()
-        self.is_destination = allowed
+        self._remaining = remaining
         del self.arrivals[row]
         for pod, holding in placed:
             self.arrivals[holding.row][holding.uid] = pod

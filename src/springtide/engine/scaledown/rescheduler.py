@@ -18,7 +18,7 @@ from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
-from springtide.model.columns import Bool
+from springtide.model.columns import Bool, Int64
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -36,9 +36,9 @@ ClassifiedPod = tuple[Pod, PodClass]
 
 
 class PlacementMemory(msgspec.Struct):
-    """Outlives a simulation: the last matching row, and two generations of node names by pod UID."""
+    """Outlives a simulation: the index of the last match, and two generations of node names by pod UID."""
 
-    last_row: int = 0
+    last_index: int = 0
     hints: dict[str, str] = {}
     old_hints: dict[str, str] = {}
 
@@ -70,18 +70,20 @@ class Rescheduler:
         self._placed: list[tuple[Pod, Holding]] = []
 
     def place(
-        self, pods: Sequence[ClassifiedPod], allowed: Bool
+        self, pods: Sequence[ClassifiedPod], allowed: Bool, remaining: Bool
     ) -> list[tuple[Pod, Holding]] | Pod:
         """Place all pods on the allowed rows, or return one that does not fit."""
         self._placed = []
         stranded = None
+        # Round robin counts the remaining nodes, followed by the one being removed.
+        indices = remaining.cumsum() - 1
         for _, peers in groupby(sorted(pods, key=_precedence), _precedence):
             rest = [
                 (pod_class, self._follow_hints(pod_class, [pod for pod, _ in run], allowed))
                 for pod_class, run in groupby(peers, lambda each: each[1])
             ]
             for pod_class, replicas in rest:
-                if left := self._search(pod_class, replicas, allowed):
+                if left := self._search(pod_class, replicas, allowed, indices):
                     stranded = stranded or left[0]
                     break
         return stranded or self._placed
@@ -106,13 +108,13 @@ class Rescheduler:
         self._hold_batch(pod_class, batch)
         return left
 
-    def _search(self, pod_class: PodClass, pods: list[Pod], allowed: Bool) -> list[Pod]:
+    def _search(self, pod_class: PodClass, pods: list[Pod], allowed: Bool, indices: Int64) -> list[Pod]:
         """Return the pods that do not fit."""
         tables, memory = self._tables, self._memory
         while pods:
             rows = tables.candidates(pod_class)
             rows = rows[allowed[rows]]
-            cut = rows.searchsorted(memory.last_row, side="right")
+            cut = indices[rows].searchsorted((memory.last_index + 1) % (indices[-1] + 2))
             rows = np.concatenate((rows[cut:], rows[:cut]))
             if len(rows) and self._is_node_local(pod_class):
                 batch = dict(zip(rows[: len(pods)].tolist(), pods, strict=False))
@@ -124,7 +126,7 @@ class Rescheduler:
                 pods = pods[1:]
             else:
                 break
-            memory.last_row = self._placed[-1][1].row
+            memory.last_index = int(indices[self._placed[-1][1].row])
         return pods
 
     def _is_node_local(self, pod_class: PodClass) -> bool:
