@@ -96,6 +96,7 @@ golden: setup ## Regenerate the golden files; review the diff before committing
 .PHONY: schema
 schema: setup ## Regenerate the JSON Schemas and OpenAPI documents in docs/schema
 	$(BIN)/python tools/schema.py plan > docs/schema/plan.v1alpha1.json
+	$(BIN)/python tools/schema.py consolidate > docs/schema/consolidate.v1alpha1.json
 	$(BIN)/python tools/schema.py why > docs/schema/why.v1alpha1.json
 	$(BIN)/python tools/schema.py headroom > docs/schema/headroom.v1alpha1.json
 	$(BIN)/python tools/schema.py bench > docs/schema/bench.v1alpha1.json

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from springtide.apps.bench.report import BenchReport
+from springtide.apps.consolidate.report import ConsolidationReport
 from springtide.apps.extender import endpoints as extender
 from springtide.apps.headroom import HeadroomReport
 from springtide.apps.plan.report import API_VERSION, PlanReport
@@ -23,6 +24,7 @@ from springtide.apps.why.report import WhyReport
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 REPORTS: Final[dict[str, type[msgspec.Struct]]] = {
     "plan": PlanReport,
+    "consolidate": ConsolidationReport,
     "why": WhyReport,
     "headroom": HeadroomReport,
     "bench": BenchReport,

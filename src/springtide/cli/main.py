@@ -17,6 +17,7 @@ from springtide.base.errors import SpringtideError
 from springtide.cli.autoscaler.command import autoscaler
 from springtide.cli.bench.command import bench
 from springtide.cli.completion.command import completion
+from springtide.cli.consolidate.command import consolidate
 from springtide.cli.demo import demo
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.extender.command import extender
@@ -57,6 +58,7 @@ def version() -> None:
 
 
 springtide.add_command(plan)
+springtide.add_command(consolidate)
 springtide.add_command(headroom)
 springtide.add_command(why)
 springtide.add_command(groups)

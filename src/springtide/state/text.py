@@ -31,3 +31,8 @@ def fit(count: int) -> str:
 def join_words(parts: Sequence[str]) -> str:
     """Return `a`, `a and b` or `a, b and c`."""
     return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])} and {parts[-1]}"
+
+
+def format_price(price: float) -> str:
+    """Return a price with two decimals, or with up to four if it is below 1."""
+    return f"{price:,.2f}" if price >= 1 else f"{price:.4f}".removesuffix("0").removesuffix("0")

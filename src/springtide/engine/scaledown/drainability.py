@@ -34,11 +34,16 @@ class DrainCheck(msgspec.Struct, frozen=True, kw_only=True):
     blocked: Unremovable | None = None
 
     @property
-    def blocker(self) -> str:
-        """Return why the node cannot be drained now, or an empty string."""
+    def obstacle(self) -> Unremovable | None:
+        """Return why the node cannot be drained now."""
         if self.awaited:
-            return Unremovable(UnremovableReason.ON_COMPLETION, self.awaited[0]).message
-        return "" if self.blocked is None else self.blocked.message
+            return Unremovable(UnremovableReason.ON_COMPLETION, self.awaited[0])
+        return self.blocked
+
+    @property
+    def blocker(self) -> str:
+        """Return the obstacle in words, or an empty string."""
+        return "" if self.obstacle is None else self.obstacle.message
 
 
 def check_drain(

@@ -22,10 +22,7 @@ _DRAINING: Final = Taint(key=DELETION_TAINT, effect="NoSchedule")
 
 
 class RemovalSimulator:
-    """Removes nodes in an overlay, which the caller reverts.
-
-    `arrivals` has the pods moved to each row, by the UIDs of their holdings.
-    """
+    """Removes nodes in an overlay, which the caller reverts."""
 
     def __init__(
         self,
@@ -43,7 +40,8 @@ class RemovalSimulator:
         self.rules = DrainRules(
             cluster.evictable.budgets, cluster.pod_groups, options, now_s, cluster.controllers
         )
-        self.arrivals: dict[int, dict[str, Pod]] = defaultdict(dict)
+        # The pods moved to each row, by the UIDs of their holdings.
+        self._arrivals: dict[int, dict[str, Pod]] = defaultdict(dict)
         self._remaining = np.ones(ledger.count, np.bool_)
         self._is_destination = ~ledger.unschedulable[: ledger.count]
         unusable = ledger.rows.keys() & {*cluster.deleting, *cluster.excluded}
@@ -52,7 +50,12 @@ class RemovalSimulator:
     def pods_on(self, name: str) -> list[Pod]:
         """Return the node's own pods, then those moved to it."""
         row = self._ledger.rows[name]
-        return [*self._cluster.evictable.residents.on(row), *self.arrivals[row].values()]
+        return [*self._cluster.evictable.residents.on(row), *self._arrivals[row].values()]
+
+    def destinations(self) -> dict[str, str]:
+        """Return the final node of each moved pod, by UID."""
+        names = self._ledger.names
+        return {pod.uid: names[row] for row, pods in self._arrivals.items() for pod in pods.values()}
 
     def classify(self, pod: Pod) -> PodClass:
         """Return the class of the pod's replacement."""
@@ -90,7 +93,7 @@ class RemovalSimulator:
         overlay.fork()
         self._release(row)
         classified = [(pod, self.classify(pod)) for pod in pods]
-        placed = self._rescheduler.place(classified, remaining & self._is_destination, remaining)
+        placed = self._rescheduler.place(classified, remaining & self._is_destination, self._remaining)
         if isinstance(placed, Pod):
             overlay.revert()
             return Unremovable(UnremovableReason.NO_PLACE, placed)
@@ -98,9 +101,9 @@ class RemovalSimulator:
             overlay.vacate(row)
         overlay.commit()
         self._remaining = remaining
-        del self.arrivals[row]
+        del self._arrivals[row]
         for pod, holding in placed:
-            self.arrivals[holding.row][holding.uid] = pod
+            self._arrivals[holding.row][holding.uid] = pod
         return None
 
     def _release(self, row: int) -> None:
@@ -108,7 +111,7 @@ class RemovalSimulator:
         ledger, overlay = self._ledger, self._overlay
         uids = [
             *(pod.uid for pod in self._cluster.evictable.residents.on(row)),
-            *self.arrivals[row],
+            *self._arrivals[row],
         ]
         if self._cluster.classifier.has_rules_between:
             overlay.release_all(uids)

@@ -75,7 +75,7 @@ class Rescheduler:
         """Place all pods on the allowed rows, or return one that does not fit."""
         self._placed = []
         stranded = None
-        # Round robin counts the remaining nodes, followed by the one being removed.
+        # Round robin counts only the nodes that have not been removed.
         indices = remaining.cumsum() - 1
         for _, peers in groupby(sorted(pods, key=_precedence), _precedence):
             rest = [
@@ -114,7 +114,7 @@ class Rescheduler:
         while pods:
             rows = tables.candidates(pod_class)
             rows = rows[allowed[rows]]
-            cut = indices[rows].searchsorted((memory.last_index + 1) % (indices[-1] + 2))
+            cut = indices[rows].searchsorted((memory.last_index + 1) % (indices[-1] + 1))
             rows = np.concatenate((rows[cut:], rows[:cut]))
             if len(rows) and self._is_node_local(pod_class):
                 batch = dict(zip(rows[: len(pods)].tolist(), pods, strict=False))

@@ -159,6 +159,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (r"hami\.io/.*-time", _number),
         (_DEVICE_KEYS, _words),
         (r"springtide\.io/.*", _name),
+        (r".+/(safe-to-evict-local-volumes|do-not-disrupt)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),
         (
             r"volume(\.beta)?\.kubernetes\.io/(storage-class|selected-node|storage-provisioner)",

@@ -28,6 +28,7 @@ WELL_KNOWN: Final = workloads.NAMES | word_set("""
 API_WORDS: Final = word_set("""
     Pending Running Succeeded Failed Unknown Complete Completed Suspended SuccessCriteriaMet
     FailureTarget Active Terminating NotTerminating Available Bound Released Lost Inqueue
+    Memory on-completion
     Ready MemoryPressure DiskPressure PIDPressure NetworkUnavailable Initialized ContainersReady
     PodScheduled PodReadyToStartContainers PodResizePending PodResizeInProgress Infeasible Deferred
     DisruptionTarget PreemptionByScheduler Unschedulable SchedulingGated SchedulerError

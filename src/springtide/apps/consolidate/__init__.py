@@ -1,0 +1,1 @@
+"""The `consolidate` report: which nodes a cluster can do without."""

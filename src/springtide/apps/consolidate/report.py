@@ -1,0 +1,45 @@
+"""The consolidation report. Its JSON form is public. Prices are per hour, and None if unknown."""
+
+from typing import Literal
+
+import msgspec
+
+from springtide.state.report import InputReport, NotEvaluated, ProblemReport
+
+
+class PodMove(msgspec.Struct, frozen=True, kw_only=True):
+    """A pod to evict, and a node on which its replacement fits."""
+
+    pod: str
+    node: str
+
+
+class NodeOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A node with its `moves` if it is removable, or else with the `reason` why it stays.
+
+    `utilization` is the requested fraction of `resource`, the busiest one.
+    """
+
+    name: str
+    group: str
+    price: float | None
+    utilization: float | None
+    resource: str
+    moves: tuple[PodMove, ...] = ()
+    reason: str = ""
+    blocking_pod: str = ""
+    message: str = ""
+
+
+class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The result of `springtide consolidate`. All `removable` nodes can go together."""
+
+    api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
+    kind: Literal["Consolidation"] = "Consolidation"
+    summary: str
+    saving: float | None
+    removable: tuple[NodeOutcome, ...]
+    kept: tuple[NodeOutcome, ...]
+    not_evaluated: tuple[NotEvaluated, ...]
+    problems: tuple[ProblemReport, ...]
+    input: InputReport

@@ -1,0 +1,76 @@
+"""Options and exit codes of `springtide consolidate`."""
+
+from typing import Any, Final
+
+import click
+
+from springtide.cli.exit_codes import INCOMPLETE
+from springtide.cli.help_format import SectionedCommand
+from springtide.cli.options import (
+    ClusterOptions,
+    SuggestingChoice,
+    display_options,
+    filename_option,
+    group_by_label_option,
+    groups_option,
+    policy_options,
+    resolve_inputs,
+    whole_cluster_options,
+)
+from springtide.cli.output.verbosity import verbose_option
+
+HELP: Final = """Show which nodes can be removed, where their pods would go, and what blocks the other nodes.
+
+Applies the scale-down rules of `springtide autoscaler` to files, standard input or a live cluster.
+Read-only.
+
+\b
+  springtide consolidate -A --groups groups.yaml
+  kubectl get nodes,pods,pdb -A -o json | springtide consolidate
+
+Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 cluster unreachable,
+4 access to nodes or pods denied.
+"""
+
+
+@click.command(
+    "consolidate",
+    cls=SectionedCommand,
+    sections={"Scale-down": "--scale-down-* --ignore-* --skip-*"},
+    help=HELP,
+    short_help="Find the nodes that can be removed.",
+)
+@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@filename_option
+@group_by_label_option
+@groups_option
+@click.option(
+    "-o",
+    "--output",
+    type=SuggestingChoice(("table", "wide", "json", "yaml", "name")),
+    default="table",
+    show_default=True,
+    help="Output format; 'name' prints only the removable nodes.",
+)
+@removal_options
+@policy_options
+@whole_cluster_options
+@display_options
+@verbose_option
+@click.pass_context
+def consolidate(
+    ctx: click.Context,
+    /,
+    *,
+    paths: tuple[str, ...],
+    filenames: tuple[str, ...],
+    groups: tuple[str, ...],
+    cluster: ClusterOptions,
+    **flags: Any,
+) -> None:
+    from springtide.cli.consolidate import run  # noqa: PLC0415 - keeps --help fast
+
+    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
+    report = run.execute((*to_read, *groups), live, run.ConsolidateFlags(**flags))
+    if any(each.is_blocking for each in report.problems):
+        ctx.exit(INCOMPLETE)

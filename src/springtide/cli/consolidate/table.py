@@ -1,0 +1,36 @@
+"""Text output of `springtide consolidate`."""
+
+import click
+
+from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome
+from springtide.cli.output.layout import paragraph
+from springtide.cli.plan.table import CommandTimings, TableStyle, footer, remarks, rows_table
+from springtide.state.text import format_price
+
+
+def render(report: ConsolidationReport, times: CommandTimings, style: TableStyle) -> str:
+    removable = [
+        (*_cells(each), "-" if each.price is None else format_price(each.price))
+        for each in report.removable
+    ]
+    moves = [(move.pod, each.name, move.node) for each in report.removable for move in each.moves]
+    # Nodes that a single pod blocks are the easiest to act on.
+    kept = [
+        (*_cells(each), each.message)
+        for each in sorted(report.kept, key=lambda each: not each.blocking_pod)
+    ]
+    notes = remarks(report.not_evaluated, report.input.notes, style)
+    sections = (
+        [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
+        rows_table(("REMOVE", "GROUP", "UTILIZATION", "PRICE"), removable, style, colour="green"),
+        rows_table(("MOVE", "FROM", "TO"), moves, style),
+        rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), kept, style),
+        [line for text in notes for line in paragraph(text, width=style.width)],
+        footer(report.input.objects, report.problems, times, style, did="Planned"),
+    )
+    return "\n\n".join("\n".join(lines) for lines in sections if lines)
+
+
+def _cells(node: NodeOutcome) -> tuple[str, str, str]:
+    used = "-" if node.utilization is None else f"{node.utilization:.0%} {node.resource}"
+    return node.name, node.group or "-", used
