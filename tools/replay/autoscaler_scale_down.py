@@ -97,7 +97,11 @@ def listed_difference(case: Case) -> str | None:
             status["conditions"] = [{"type": "Ready", "status": "Unknown"}]
             reasons.append("a node without conditions counts as ready")
         first = capacities.setdefault(each.get("group", ""), status["capacity"])
-        if each.get("group") and given["options"].get("minCoresTotal") and first != status["capacity"]:
+        if (
+            each.get("group")
+            and given["options"].get("minCoresTotal")
+            and first != status["capacity"]
+        ):
             status["capacity"] = first
             reasons.append(QUOTAS)
     for pod in (each["pod"] for each in given["pods"]):

@@ -1,6 +1,6 @@
 """Computes the consolidation report for decoded input."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
@@ -8,7 +8,7 @@ from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome,
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.consolidation import Consolidation, consolidate
-from springtide.engine.templates.builder import group_nodes, is_node_ready
+from springtide.engine.templates.builder import group_nodes
 from springtide.model.overlay import Overlay
 from springtide.model.problem import InputProblem
 from springtide.model.provider import ProviderGroup
@@ -28,7 +28,7 @@ def run(
     state = build_cluster_state(found, policies=policies)
     # Pending pods have the first claim on free capacity.
     fill_nodes(state.picture.waiting, state.tables, Overlay(state.tables.ledger), state.classifier)
-    cluster = _scale_down_input(state, found)
+    cluster = scale_down_input(state, found)
     with consolidate(cluster, options, now_s) as (result, _):
         pass
     removable = tuple(_outcome(name, result, cluster) for name in result.removed)
@@ -48,13 +48,16 @@ def run(
     )
 
 
-def _scale_down_input(state: ClusterState, found: DecodedInput) -> ScaleDownInput:
+def scale_down_input(state: ClusterState, found: DecodedInput) -> ScaleDownInput:
+    """Return the scale-down view of a cluster whose groups come from the input."""
     groups = state.picture.groups
     return ScaleDownInput(
         tables=state.tables,
         classifier=state.classifier,
         evictable=state.picture.evictable,
-        groups={each.group.name: ProviderGroup(group=each.group, target=each.size) for each in groups},
+        groups={
+            each.group.name: ProviderGroup(group=each.group, target=each.size) for each in groups
+        },
         # A node belongs to the first group that selects it.
         group_of={
             node.name: each.group.name

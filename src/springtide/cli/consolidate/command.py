@@ -4,6 +4,7 @@ from typing import Any, Final
 
 import click
 
+from springtide.cli.autoscaler.command import autoscaler
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
@@ -32,11 +33,21 @@ Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 c
 4 access to nodes or pods denied.
 """
 
+_AUTOSCALER_FLAGS: Final = (
+    "scale_down_utilization_threshold",
+    "scale_down_gpu_utilization_threshold",
+    "ignore_daemonsets_utilization",
+    "skip_nodes_with_system_pods",
+    "skip_nodes_with_local_storage",
+    "skip_nodes_with_custom_controller_pods",
+)
+
 
 @click.command(
     "consolidate",
     cls=SectionedCommand,
     sections={"Scale-down": "--scale-down-* --ignore-* --skip-*"},
+    params=[each for each in autoscaler.params if each.name in _AUTOSCALER_FLAGS],
     help=HELP,
     short_help="Find the nodes that can be removed.",
 )
@@ -52,7 +63,6 @@ Exit codes: 0 success, 1 the result is incomplete, 2 invalid usage or input, 3 c
     show_default=True,
     help="Output format; 'name' prints only the removable nodes.",
 )
-@removal_options
 @policy_options
 @whole_cluster_options
 @display_options

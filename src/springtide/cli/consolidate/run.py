@@ -14,7 +14,7 @@ from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.output.warning import print_problems
 from springtide.cli.plan.table import CommandTimings, TableStyle
-from springtide.edge.machine import MachineClock
+from springtide.edge.machine import MachineClock, MachineWallClock
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.model.device_model import DeviceModelOption
 from springtide.state.registry import PlacementPolicies
@@ -63,7 +63,7 @@ def execute(
         found = resolve_groups(found, label=flags.group_by_label)
         read_s = clock.monotonic_s()
         reporter.progress.begin("Simulating removals")
-        report = run(found, options, policies, now_s=clock.unix_s())
+        report = run(found, options, policies, now_s=MachineWallClock().unix_s())
     times = CommandTimings(reading_s=read_s - started_s, planning_s=clock.monotonic_s() - read_s)
     print_problems(report.problems, output=flags.output, has_warnings=flags.warnings)
     terminal = standard_output()

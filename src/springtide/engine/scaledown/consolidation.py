@@ -6,7 +6,6 @@ from contextlib import contextmanager
 
 import msgspec
 
-from springtide.engine.scaledown.drainability import DrainRules
 from springtide.engine.scaledown.eligibility import EligibilityChecker, Utilization
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator

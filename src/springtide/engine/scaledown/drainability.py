@@ -130,7 +130,9 @@ class DrainRules:
         if self._controllers is None or owner is None or not options.skips_custom_controllers:
             return None
         replicas = self._controllers.get((owner.kind, pod.namespace, owner.name))
-        if owner.kind not in (("DaemonSet", "ReplicationController") if pod.is_daemon else _BUILT_IN):
+        if owner.kind not in (
+            ("DaemonSet", "ReplicationController") if pod.is_daemon else _BUILT_IN
+        ):
             return None
         if replicas is None:
             return BlockingReason.CONTROLLER_NOT_FOUND

@@ -36,7 +36,7 @@ class RemovalSimulator:
         self._overlay = overlay
         self._ledger = ledger = overlay.ledger
         self._rescheduler = Rescheduler(cluster.tables, overlay, memory or PlacementMemory())
-        self._classes: dict[str, PodClass] = {}
+        self._previous: tuple[object, PodClass] | None = None
         self.rules = DrainRules(
             cluster.evictable.budgets, cluster.pod_groups, options, now_s, cluster.controllers
         )
@@ -55,13 +55,19 @@ class RemovalSimulator:
     def destinations(self) -> dict[str, str]:
         """Return the final node of each moved pod, by UID."""
         names = self._ledger.names
-        return {pod.uid: names[row] for row, pods in self._arrivals.items() for pod in pods.values()}
+        return {
+            pod.uid: names[row] for row, pods in self._arrivals.items() for pod in pods.values()
+        }
 
     def classify(self, pod: Pod) -> PodClass:
         """Return the class of the pod's replacement."""
-        found = self._classes.get(pod.uid)
-        if found is None:
-            found = self._classes[pod.uid] = self._cluster.classifier.found(as_pending(pod))
+        traits = pod.spec, pod.namespace, pod.owner, pod.labels, pod.annotations
+        if self._previous and self._previous[0] == traits:
+            return self._previous[1]
+        found = self._cluster.classifier.found(as_pending(pod))
+        # Replicas usually follow each other. Claims and extenders may tell them apart.
+        if not (pod.spec.volumes or pod.spec.device_claims or found.appearance):
+            self._previous = traits, found
         return found
 
     def is_reserved(self, name: str) -> bool:
@@ -93,7 +99,9 @@ class RemovalSimulator:
         overlay.fork()
         self._release(row)
         classified = [(pod, self.classify(pod)) for pod in pods]
-        placed = self._rescheduler.place(classified, remaining & self._is_destination, self._remaining)
+        placed = self._rescheduler.place(
+            classified, remaining & self._is_destination, self._remaining
+        )
         if isinstance(placed, Pod):
             overlay.revert()
             return Unremovable(UnremovableReason.NO_PLACE, placed)

@@ -108,7 +108,9 @@ class Rescheduler:
         self._hold_batch(pod_class, batch)
         return left
 
-    def _search(self, pod_class: PodClass, pods: list[Pod], allowed: Bool, indices: Int64) -> list[Pod]:
+    def _search(
+        self, pod_class: PodClass, pods: list[Pod], allowed: Bool, indices: Int64
+    ) -> list[Pod]:
         """Return the pods that do not fit."""
         tables, memory = self._tables, self._memory
         while pods:

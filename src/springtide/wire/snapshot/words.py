@@ -50,6 +50,8 @@ _KEY_PARTS: Final = word_set("""
     kops kserve kubeflow kubernetes kunlunxin leaderworkerset metax mindxdl mthreads nvidia org ray
     serving sh sigs springtide tech trainer vastaitech volcano x
 
+    disabled disrupt do down evict local replica safe scale
+
     accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend attachable
     autoscaler batch beta bi bind biren bound by capacity capacitytype category class clients
     cloudprovider cluster completed component compute config control controller cordon core cores

@@ -1,0 +1,92 @@
+"""`springtide consolidate`."""
+
+import json
+
+import pytest
+
+from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, hami_node, node_groups, stored
+from tests.support.builders.scale_down import budget, invoke, on_card, report_of, running
+
+
+def lightly_used(**group):
+    names = ("a-1", "a-2", "a-3")
+    return [
+        node_groups(a={"price": 1.5, **group}),
+        *(hami_node(name, 1) for name in names),
+        *(on_card(f"web-{name}", name, 8000) for name in names),
+    ]
+
+
+def reasons(objects, *flags):
+    return {
+        each["name"]: each["reason"] for each in report_of("consolidate", objects, *flags)["kept"]
+    }
+
+
+def test_each_pod_is_shown_with_its_final_destination():
+    text = invoke("consolidate", lightly_used()).stdout
+
+    assert "2 of 3 nodes can be removed by moving 2 pods. This saves 3.00 per hour." in text
+    assert "default/web-a-1  a-1   a-3" in text
+    assert "fits on no other node" in text
+
+
+def test_free_memory_on_two_cards_does_not_add_up():
+    halves = [on_card(f"db-{card}", "a-2", 16000, card) for card in (0, 1)]
+    nodes = [node_groups(a={}), hami_node("a-1", 2), hami_node("a-2", 2)]
+
+    found = reasons([*nodes, *halves, on_card("web", "a-1", 12000)])
+
+    assert found == {"a-1": "NoPlaceToMovePods", "a-2": "NotUnderutilized"}
+
+
+@pytest.mark.parametrize(
+    ("objects", "kept", "reason"),
+    [
+        ([*lightly_used(), budget(1)], 2, "NotEnoughPdb"),
+        (lightly_used(minSize=2), 2, "NodeGroupMinSizeReached"),
+        (lightly_used(zeroOrMax=True), 3, "AtomicScaleDownFailed"),
+        ([*lightly_used(), stored("new", {GPU: 1, GPU_MEMORY: 4000})], 2, "NotUnneededOtherReason"),
+    ],
+)
+def test_limits_apply_to_all_removals_together(objects, kept, reason):
+    found = reasons(objects)
+
+    assert len(found) == kept
+    assert reason in found.values()
+
+
+def test_the_flags_of_the_autoscaler_apply():
+    objects = [*lightly_used(), running(volumes=[{"name": "cache", "emptyDir": {}}])]
+
+    assert reasons(objects)["a-1"] == "LocalStorageRequested"
+    assert (
+        "LocalStorageRequested"
+        not in reasons(objects, "--skip-nodes-with-local-storage=false").values()
+    )
+
+
+def test_input_without_pods_names_no_node_to_remove():
+    result = invoke("consolidate", lightly_used()[:4], "-o", "name")
+
+    assert (result.exit_code, result.stdout) == (1, "")
+    assert "No running pod was read" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("cluster-autoscaler.kubernetes.io/safe-to-evict", "on-completion"),
+        ("cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes", "cache,spool"),
+        ("karpenter.sh/do-not-disrupt", "true"),
+        ("springtide.io/replica", "{}"),
+    ],
+)
+def test_an_anonymised_snapshot_gives_the_same_reasons(key, value):
+    media = {"cache": "", "spool": "", "shm": "Memory"}
+    volumes = [{"name": name, "emptyDir": {"medium": each}} for name, each in media.items()]
+    objects = [*lightly_used()[:2], running(volumes=volumes, meta={"annotations": {key: value}})]
+
+    snapshot = json.loads(invoke("snapshot", objects, "--anonymise").stdout)
+
+    assert list(reasons(snapshot).values()) == list(reasons(objects).values())

@@ -1,0 +1,131 @@
+"""Utilization, timers and budgets. The U and Q cases restate Cluster Autoscaler's tests."""
+
+import gzip
+import json
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from springtide.apps.consolidate.run import scale_down_input
+from springtide.engine.scaledown import (
+    NodeRemoval,
+    ScaleDownOptions,
+    ScaleDownPlanner,
+    immovable_nodes,
+)
+from springtide.engine.scaledown.budgets import within_budgets
+from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.state.cluster_state import build_cluster_state
+from tests.support.builders.gpu_clusters import GPU, dra_node, hami_node, node_groups, plain_node
+from tests.support.builders.scale_down import decoded, on_card, running
+from tools.replay.autoscaler_scale_down import listed_difference, replay_scale_down
+
+RECORDING = Path(__file__).parents[3] / "recorded" / "autoscaler" / "scale-down.jsonl.gz"
+SMALL = {"cpu": "100m", "memory": 200_000}
+NODE = plain_node("a-1", {"cpu": 2, "memory": 2_000_000})
+HUGE_INIT = [{"name": "init", "resources": {"requests": {"cpu": "50", "memory": "100M"}}}]
+
+
+def cluster_of(*objects, **group):
+    found = decoded([node_groups(a=group), *objects])
+    return scale_down_input(build_cluster_state(found), found)
+
+
+def test_decisions_match_the_recordings():
+    with gzip.open(RECORDING) as lines:
+        cases = [json.loads(line) for line in list(lines)[::5]]
+
+    failed = [
+        each["id"] for each in cases if replay_scale_down(each) and not listed_difference(each)
+    ]
+
+    assert (len(cases), failed) == (105, [])
+
+
+UTILIZATION = {
+    "U1": (0.2, NODE, running()),
+    "U2": (None, plain_node("a-1", {"memory": 0})),
+    "U3": (0.25, NODE, running(resources={"memory": 400_000}, owner="DaemonSet")),
+    "U4": (
+        2 / 9,
+        NODE,
+        running(resources=SMALL, meta={"annotations": {"kubernetes.io/config.mirror": ""}}),
+    ),
+    "U5": (0.2, NODE, running(resources=SMALL, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"})),
+    "U6": (1.0, plain_node("a-1", {GPU: 1}), running(resources={GPU: 1})),
+    "U7": (0.0, plain_node("a-1", labels={"nvidia.com/gpu.present": "true"})),
+    "U8": (50.2, NODE, running(resources=SMALL, initContainers=HUGE_INIT)),
+    "device-memory": (0.5, hami_node("a-1", 2), on_card("web", "a-1", 24576)),
+    "device-cores": (0.8, hami_node("a-1", 1), on_card("web", "a-1", 1000, cores=80)),
+    "unclaimed-dra-devices": (0.0, *dra_node("a-1", 2)),
+}
+
+
+@pytest.mark.parametrize("name", UTILIZATION)
+def test_utilization_is_that_of_the_busiest_resource(name):
+    expected, *objects = UTILIZATION[name]
+    cluster = cluster_of(*objects, *(running(each, resources=SMALL) for each in "xy"))
+    options = ScaleDownOptions(ignores_daemon_sets=True, ignores_mirror_pods=True)
+
+    used = EligibilityChecker(cluster, options, 600).utilization("a-1")
+
+    assert (used and used.fraction) == pytest.approx(expected)
+
+
+@pytest.mark.parametrize(("pods", "removed"), [([], ["a-1"]), ([on_card("job", "a-1", 14746)], [])])
+def test_fc_050_only_devices_keep_an_accelerator_node(pods, removed):
+    daemon = running(resources={"cpu": 20}, owner="DaemonSet")
+    planner = ScaleDownPlanner(ScaleDownOptions())
+
+    planner.update(cluster_of(hami_node("a-1", 1), hami_node("spare", 1), daemon, *pods), 0)
+
+    assert planner.deletable(600) == []
+    assert [each.node for each in planner.deletable(601)] == removed
+
+
+@pytest.mark.parametrize(
+    ("candidates", "in_progress", "expected"),
+    [
+        pytest.param({"empty": 11}, {}, {"empty": 10}, id="Q1"),
+        pytest.param({"x": 11}, {}, {"x": 11}, id="Q2"),
+        pytest.param({"empty": 8, "x": 3}, {}, {"x": 3, "empty": 7}, id="Q3"),
+        pytest.param({"empty": 3, "x": 8, "y": 3}, {}, {"x": 8, "empty": 2}, id="Q4"),
+        pytest.param({"empty": 3, "x": 1}, {"empty": 5, "drain": 5}, {}, id="Q5"),
+        pytest.param({"drain": 8, "empty": 8}, {}, {"empty": 8, "drain": 2}, id="Q6"),
+        pytest.param({"drain": 4}, {"empty": 7, "drain": 1}, {"drain": 2}, id="Q7"),
+        pytest.param({"drain": 8}, {"drain": 1}, {"drain": 4}, id="drain-limit"),
+    ],
+)
+def test_budgets_limit_parallel_removals(candidates, in_progress, expected):
+    pods, options = decoded([running()]).pods, ScaleDownOptions(drain_parallelism_max=5)
+
+    def removals(counts):
+        return [
+            NodeRemoval(node=str(index), group=group, pods=pods if group == "drain" else ())
+            for index, group in enumerate(Counter(counts).elements())
+        ]
+
+    chosen = within_budgets(removals(candidates), removals(in_progress), {"x", "y"}, options)
+
+    assert Counter(each.group for each in chosen) == expected
+
+
+def test_q8_part_of_an_atomic_group_is_not_deleted():
+    nodes = [plain_node(f"a-{index}") for index in range(4)]
+    planner = ScaleDownPlanner(ScaleDownOptions())
+
+    planner.update(cluster_of(*nodes, running(owner=""), zeroOrMax=True), 0)
+
+    assert (len(planner.unneeded), planner.deletable(601)) == (3, [])
+
+
+def test_two_nodes_never_count_on_the_same_free_card():
+    names = ("a-1", "a-2", "a-3")
+    cluster = cluster_of(
+        *(hami_node(name, 1) for name in names), *(on_card(name, name, 12000) for name in names)
+    )
+    before = dict(cluster.tables.ledger.holdings)
+
+    assert len(immovable_nodes(cluster, ScaleDownOptions(), 0)) == 2
+    assert cluster.tables.ledger.holdings == before
