@@ -15,6 +15,7 @@ sys.path.insert(0, str(ROOT.parent))
 from bench import (  # noqa: E402
     adapter,
     adapter_uncached,
+    autoscaler,
     calls,
     churn,
     claims,
@@ -63,6 +64,7 @@ BENCHES: dict[str, Callable[[], Iterator[Figure]]] = {
     "first_sight": first_sight.measure,
     "filters": filters.measure,
     "schedulable": schedulable.measure,
+    "autoscaler": autoscaler.measure,
     "scheduling": scheduling.measure,
     "estimate": estimate.measure,
     "headroom": headroom.measure,

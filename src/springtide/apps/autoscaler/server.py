@@ -58,10 +58,11 @@ class AutoscalerServer:
         """Compete for the lease once the cache is filled, and run a controller for each term."""
         context = self._context
         await context.informers.synced.wait()
+        context.informers.flush().sync()  # In a large cluster this would stall the lease.
         async with asyncio.TaskGroup() as group:
             group.create_task(self._elector.run())
             while True:
-                context.informers.flush()
+                context.informers.flush().sync()
                 await asyncio.sleep(0.2)
                 if self._is_leading and not self._is_stopping:
                     await self._lead()

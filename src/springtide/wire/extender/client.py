@@ -130,6 +130,9 @@ def pod_object(pod: Pod, raw: bytes | msgspec.Raw, *, is_stored: bool = True) ->
     metadata.pop("managedFields", None)
     metadata |= {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}
     spec, status = _part(read, "spec"), _part(read, "status")
+    if not pod.node_name and spec.pop("nodeName", None):
+        # Scale-down asks about the replacement of a bound pod, which has no allocation yet.
+        metadata["annotations"], status = dict(pod.annotations), {"phase": "Pending"}
     if not is_stored:
         _apply_defaults(spec, pod)
         metadata.setdefault("ownerReferences", _owners(pod))

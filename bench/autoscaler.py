@@ -1,0 +1,220 @@
+"""Whole loops of the autoscaler, on Cluster Autoscaler's workloads and on a large GPU cluster.
+
+Objects arrive as JSON through the real informers. As in Cluster Autoscaler's benchmarks, a loop
+starts with a filled cache, and the provider and API writes return at once. Each workload runs in a
+fresh process.
+"""
+
+import asyncio
+import multiprocessing
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import asynccontextmanager
+from itertools import islice
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+from springtide.engine.scaledown import ScaleDownOptions
+
+from bench import clusters
+from bench.figure import Figure
+from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.controller import AutoscalerController
+from springtide.apps.autoscaler.settings import AutoscalerSettings
+from springtide.edge.kube import InformerTiming, KubeCluster
+from springtide.edge.kube.transport import ApiRequest, ApiResponse
+from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
+from springtide.edge.peak_memory import peak_mib
+from springtide.model.node_group import NodeGroup
+from springtide.model.provider import Instance, ProviderGroup
+from springtide.runtime.service import freeze_heap_after
+from springtide.state.informers import ClusterInformers
+from springtide.wire.k8s import DecodeCache, decode_node
+
+Json = dict[str, Any]
+UNSCHEDULABLE = {
+    "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]
+}
+
+
+def measure() -> Iterator[Figure]:
+    for workload in (_scale_up, _scale_down, _large):
+        with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+            yield from pool.submit(_run, workload).result()
+
+
+def _run(workload: Callable[[], Any]) -> list[Figure]:
+    return asyncio.run(workload())
+
+
+async def _scale_up() -> list[Figure]:
+    template = decode_node(msgspec.json.encode(_plain_node(0)), DecodeCache())
+    group = NodeGroup(name="g", max_size=1000, template=template)
+    world = _World([], (_plain_pod(index, 200) for index in range(50_000)))
+    world.provided = [ProviderGroup(group=group, target=0)]
+    controller = await world.start(AutoscalerSettings())
+    took_s = await _cpu_s(controller.run_once())
+    assert world.provided[0].target == 1000
+    again_s = await _cpu_s(controller.run_once())
+    how = f"Cluster Autoscaler: 14.9 s; the next loop, with 1,000 upcoming nodes: {again_s:.2f} s"
+    return [Figure("50,000 pods onto 1,000 new nodes", took_s, "s", how)]
+
+
+async def _scale_down() -> list[Figure]:
+    pods = (_plain_pod(index, 100, f"n{index % 2000}") for index in range(80_000))
+    world = _World(map(_plain_node, range(2000)), pods)
+    world.provided = [_group("g", [f"n{index}" for index in range(2000)])]
+    options = ScaleDownOptions(unneeded_s=0, parallelism_max=2000, drain_parallelism_max=2000)
+    controller = await world.start(AutoscalerSettings(scale_down=options))
+    started_s = time.process_time()
+    await controller.run_once()
+    await asyncio.sleep(0)  # The drains taint their nodes.
+    took_s = time.process_time() - started_s
+    assert world.tainted == 1200, world.tainted
+    how = "until 1,200 nodes are tainted; Cluster Autoscaler: 17.6 s"
+    return [Figure("scale-down of 2,000 nodes to 800", took_s, "s", how)]
+
+
+async def _large() -> list[Figure]:
+    def node(index: int) -> Json:
+        made = clusters.node(index, 20)
+        made["metadata"]["name"] = made["spec"]["providerID"] = f"n{index}"
+        return made
+
+    def pod(index: int) -> Json:
+        host, slot = divmod(index, 30)
+        cards = msgspec.json.decode(clusters.registration(host, 1, "", 8))
+        mib = clusters.CARDS[host % 20 % len(clusters.CARDS)][2] // 5
+        request = shapes[index % 100] | {"cpu": "3", "gpumem": mib}
+        return clusters.pod(
+            index, request, placed=(f"n{host}", cards[slot % 8]["id"]), memory_mib=mib
+        )
+
+    shapes = clusters.shapes(100)
+    world = _World(map(node, range(5000)), map(pod, range(150_000)))
+    world.provided = [_group(f"g{g}", [f"n{n}" for n in range(g, 5000, 20)]) for g in range(20)]
+    controller = await world.start(AutoscalerSettings())
+    await controller.run_once()
+    idle_s = min([await _cpu_s(controller.run_once()) for _ in range(3)])
+    for index in range(100):
+        world.send_pod("DELETED", pod(index * 30))
+    await asyncio.sleep(0.1)
+    changed_s = await _cpu_s(controller.run_once())
+    running = asyncio.create_task(controller.run())
+    await asyncio.sleep(0.5)
+    started_s = time.perf_counter()
+    pending = clusters.pod(150_000, shapes[0] | {"cpu": "100", "gpumem": 8000}, placed=None)
+    world.send_pod("ADDED", pending | {"status": UNSCHEDULABLE})
+    await asyncio.wait_for(world.increased.wait(), 60)
+    latency_s = time.perf_counter() - started_s
+    running.cancel()
+    how = "5,000 nodes of 8 GPUs in 20 groups, 150,000 GPU pods"
+    return [
+        Figure("nothing changed", idle_s * 1000, "ms", how),
+        Figure("100 pods changed", changed_s * 1000, "ms", how),
+        Figure("unschedulable pod to provider call", latency_s, "s", f"{how}; wall time"),
+        Figure("peak memory", peak_mib(), "MiB", how),
+    ]
+
+
+class _World:
+    """The API transport and the provider."""
+
+    def __init__(self, nodes: Iterable[Json], pods: Iterable[Json]) -> None:
+        self.provided: list[ProviderGroup] = []
+        self.increased = asyncio.Event()
+        self.tainted = 0
+        self._lists = {"/api/v1/nodes": iter(nodes), "/api/v1/pods": iter(pods)}
+        self._pod_events: asyncio.Queue[bytes] = asyncio.Queue()
+        self._version = 10**9
+
+    async def start(self, settings: AutoscalerSettings) -> AutoscalerController:
+        def log(event: str, **fields: object) -> None:
+            assert event == "autoscaler", (event, fields)
+
+        clock, rng = MachineClock(), SeededRng(0)
+        cluster = KubeCluster(self, waiting=InformerTiming(clock=clock, rng=rng))
+        informers = ClusterInformers(cluster, log=log)
+        self._watching = asyncio.create_task(informers.run())
+        await freeze_heap_after(informers.synced)
+        informers.flush().sync()
+        context = AutoscalerContext(
+            cluster=cluster,
+            informers=informers,
+            settings=settings,
+            clock=clock,
+            calendar=MachineWallClock(),
+            rng=rng,
+            log=log,
+        )
+        return AutoscalerController(context, self)
+
+    def send_pod(self, change: str, pod: Json) -> None:
+        self._version += 1
+        pod["metadata"]["resourceVersion"] = str(self._version)
+        self._pod_events.put_nowait(msgspec.json.encode({"type": change, "object": pod}) + b"\n")
+
+    async def send(self, request: ApiRequest) -> ApiResponse:
+        self.tainted += "/nodes/" in request.path and "ToBeDeleted" in str(request.body)
+        items = list(islice(self._lists.get(request.path, ()), 500))
+        name = request.path.rpartition("/")[2]
+        token = items[-1]["metadata"]["name"] if items else ""
+        metadata = {"name": name, "uid": name, "resourceVersion": "1", "continue": token}
+        body = {"metadata": metadata, "items": items, "data": {"status": "{}"}}
+        return ApiResponse(status=200, body=msgspec.json.encode(body))
+
+    @asynccontextmanager
+    async def stream(self, path: str, _query: object) -> AsyncIterator[Any]:
+        events = self._pod_events if path.endswith("/pods") else asyncio.Queue()
+        yield SimpleNamespace(status=200, retry_after="", chunk=events.get)
+
+    async def groups(self, _nodes: object) -> list[ProviderGroup]:
+        """Return new records each time, as a real provider does."""
+        return [
+            replace(each, instances=tuple(map(replace, each.instances))) for each in self.provided
+        ]
+
+    async def increase_size(self, group: ProviderGroup, count: int) -> None:
+        self.provided[self.provided.index(group)] = replace(group, target=group.target + count)
+        self.increased.set()
+
+
+async def _cpu_s(work: Awaitable[None]) -> float:
+    started_s = time.process_time()
+    await work
+    return time.process_time() - started_s
+
+
+def _group(name: str, ids: list[str]) -> ProviderGroup:
+    instances = tuple(Instance(id=each) for each in ids)
+    return ProviderGroup(
+        group=NodeGroup(name=name, max_size=5000), target=len(ids), instances=instances
+    )
+
+
+def _plain_node(index: int) -> Json:
+    name, amounts = f"n{index}", {"cpu": "10", "memory": "10000", "pods": "110"}
+    ready = [{"type": "Ready", "status": "True"}]
+    return {
+        "metadata": {"name": name, "uid": name},
+        "spec": {"providerID": name},
+        "status": {"capacity": amounts, "allocatable": amounts, "conditions": ready},
+    }
+
+
+def _plain_pod(index: int, size: int, node: str = "") -> Json:
+    owners = [{"kind": "ReplicaSet", "name": "r", "uid": "r", "controller": True}] if node else []
+    resources = {"requests": {"cpu": f"{size}m", "memory": str(size)}}
+    return {
+        "metadata": {
+            "name": f"p{index}",
+            "namespace": "default",
+            "uid": f"p{index}",
+            "ownerReferences": owners,
+        },
+        "spec": {"nodeName": node, "containers": [{"name": "main", "resources": resources}]},
+        "status": {"phase": "Running"} if node else UNSCHEDULABLE,
+    }
