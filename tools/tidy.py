@@ -15,19 +15,19 @@ from pathlib import Path
 
 import msgspec
 
-REASONS = Path("docs/reasons.md")
-DEPENDENCIES = Path("docs/dependencies.md")
+REASONS = Path("docs/reference/reasons.md")
+DEPENDENCIES = Path("docs/development/dependencies.md")
 SCHEMAS = Path("docs/schema")
 SCHEMA = SCHEMAS / "plan.v1alpha1.json"
 SCHEMA_TOOL = Path("tools/schema.py")
 DEFINITION = Path("deploy/crds/deviceprofiles.springtide.io.yaml")
 DEFINITION_TOOL = Path("tools/crd.py")
-PAGES_TOOLS = (Path("tools/command_pages.py"), Path("tools/requirements.py"))
+PAGES_TOOLS = (Path("tools/pages/__main__.py"), Path("tools/requirements.py"))
 RUN_LOCK = Path("requirements/run.txt")
 DEV_LOCK = Path("requirements/dev.txt")
 
-SOURCE_ROOTS = ("src", "tests", "tools", "bench", "docs", "deploy", "changes", ".ci")
-SOURCE_FILES = ("Makefile", "README.md", "CONTRIBUTING.md", "pyproject.toml")
+SOURCE_ROOTS = ("src", "tests", "tools", "bench", "docs", "deploy", ".ci")
+SOURCE_FILES = ("Makefile", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "pyproject.toml")
 SOURCE_SUFFIXES = frozenset({"", ".md", ".py", ".sh", ".toml", ".yaml", ".yml"})
 CODE_SUFFIXES = SOURCE_SUFFIXES - {".md"}
 
@@ -36,7 +36,6 @@ MACHINE_PATH = re.compile(r"(?<![\w.}>/-])/(?:[w]ork|[r]oot|[t]mp|[h]ome/\w+)/")
 UNFINISHED = re.compile(r"\b(?:[T]ODO|[F]IXME|[X]XX|[H]ACK)\b")
 ISSUE = re.compile(r"#\d+")
 ADDRESS = re.compile(r"\b\w+://")
-FRAGMENT = re.compile(r"\d+\.(?:added|changed|fixed|removed)\.md")
 PACKAGE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
 
@@ -64,14 +63,12 @@ def tidy(root: Path) -> list[Finding]:
 
 
 def undocumented_reasons(root: Path) -> Iterator[Finding]:
-    """Every member of a reason enum has its name in code font in docs/reasons.md."""
+    """Every member of a reason enum has its name in code font in docs/reference/reasons.md."""
     text = read(root / REASONS)
     for path in sorted((root / "src").rglob("*.py")):
         for line, reason in reasons_in(path):
             if f"`{reason}`" not in text:
-                sentence = (
-                    f"Reason {reason} is not in {REASONS}: add a line that says what it means."
-                )
+                sentence = f"Reason {reason} is not in {REASONS}: document it there."
                 yield make_finding(root, path, line, sentence)
 
 
@@ -98,7 +95,7 @@ def addresses_in_locks(root: Path) -> Iterator[Finding]:
         for line, text in lines_of(path):
             if ADDRESS.search(text):
                 yield make_finding(
-                    root, path, line, "A lock names no address: compile it by `make lock`."
+                    root, path, line, "Lock files must not contain URLs: run `make lock`."
                 )
 
 
@@ -108,17 +105,15 @@ def incomplete_locks(root: Path) -> Iterator[Finding]:
     for lock, names in ((RUN_LOCK, runtime), (DEV_LOCK, runtime | development)):
         locked = {package_name(text) for _, text in lines_of(root / lock) if "==" in text}
         for name in sorted(names - locked):
-            yield make_finding(
-                root, root / lock, 1, f"The lock lacks {name}: compile it by `make lock`."
-            )
+            yield make_finding(root, root / lock, 1, f"The lock lacks {name}: run `make lock`.")
 
 
 def unexplained_dependencies(root: Path) -> Iterator[Finding]:
-    """Every direct dependency is explained in docs/dependencies.md."""
+    """Every direct dependency is explained in docs/development/dependencies.md."""
     runtime, development = declared(root)
     explained = {word.lower() for word in PACKAGE.findall(read(root / DEPENDENCIES))}
     for name in sorted((runtime | development) - explained):
-        sentence = f"{name} is not in {DEPENDENCIES}: add a line that says why it is needed."
+        sentence = f"{name} is not in {DEPENDENCIES}: explain there why it is needed."
         yield make_finding(root, root / "pyproject.toml", 1, sentence)
 
 
@@ -127,9 +122,7 @@ def machine_paths(root: Path) -> Iterator[Finding]:
     for path in sources(root, SOURCE_SUFFIXES):
         for line, text in lines_of(path):
             if hit := MACHINE_PATH.search(text):
-                sentence = (
-                    f"{hit[0]} is a folder of one machine: write a path relative to the root."
-                )
+                sentence = f"{hit[0]} is machine-specific: use a path relative to the root."
                 yield make_finding(root, path, line, sentence)
 
 
@@ -142,18 +135,6 @@ def unfinished_work(root: Path) -> Iterator[Finding]:
                 yield make_finding(root, path, line, sentence)
 
 
-def misnamed_fragments(root: Path) -> Iterator[Finding]:
-    """A changelog fragment is named after its issue and change type."""
-    for path in sorted((root / "changes").glob("*")):
-        if not FRAGMENT.fullmatch(path.name):
-            sentence = "A fragment is named <issue>.<added|changed|fixed|removed>.md: rename it."
-            yield make_finding(root, path, 1, sentence)
-        elif not read(path).strip():
-            yield make_finding(
-                root, path, 1, "The fragment is empty: say what changed for the user."
-            )
-
-
 def stale_schema(root: Path) -> Iterator[Finding]:
     """Committed schemas match the generator's output."""
     if not (root / SCHEMA_TOOL).exists():
@@ -162,8 +143,10 @@ def stale_schema(root: Path) -> Iterator[Finding]:
         command = [sys.executable, str(SCHEMA_TOOL), path.name.partition(".")[0]]
         made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
         if made.returncode != 0:
-            last = (made.stderr.strip().splitlines() or ["it said nothing"])[-1]
-            yield make_finding(root, root / SCHEMA_TOOL, 1, f"The schema cannot be made: {last}.")
+            last = (made.stderr.strip().splitlines() or ["no error output"])[-1]
+            yield make_finding(
+                root, root / SCHEMA_TOOL, 1, f"The schema cannot be generated: {last}."
+            )
         elif made.stdout != read(path):
             yield make_finding(root, path, 1, "The schema is out of date: run `make schema`.")
 
@@ -175,9 +158,9 @@ def stale_definition(root: Path) -> Iterator[Finding]:
     command = [sys.executable, str(DEFINITION_TOOL)]
     made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     if made.returncode != 0:
-        last = (made.stderr.strip().splitlines() or ["it said nothing"])[-1]
+        last = (made.stderr.strip().splitlines() or ["no error output"])[-1]
         yield make_finding(
-            root, root / DEFINITION_TOOL, 1, f"The definition cannot be made: {last}."
+            root, root / DEFINITION_TOOL, 1, f"The definition cannot be generated: {last}."
         )
     elif made.stdout != read(root / DEFINITION):
         yield make_finding(
@@ -194,13 +177,13 @@ def stale_pages(root: Path) -> Iterator[Finding]:
 
 def stale_by(root: Path, tool: Path) -> Iterator[Finding]:
     """Yield the findings of one page generator."""
-    command = [sys.executable, str(tool), "--check"]
+    command = [sys.executable, "-m", ".".join(tool.with_suffix("").parts), "--check"]
     checked = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     for line in checked.stdout.splitlines():
         page, _, sentence = line.partition("\t")
         yield make_finding(root, root / page, 1, sentence)
     if checked.returncode != 0 and not checked.stdout:
-        last = (checked.stderr.strip().splitlines() or ["it said nothing"])[-1]
+        last = (checked.stderr.strip().splitlines() or ["no error output"])[-1]
         yield make_finding(root, root / tool, 1, f"The pages cannot be checked: {last}.")
 
 
@@ -211,7 +194,6 @@ RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
     unexplained_dependencies,
     machine_paths,
     unfinished_work,
-    misnamed_fragments,
     stale_schema,
     stale_definition,
     stale_pages,

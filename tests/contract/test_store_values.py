@@ -8,7 +8,7 @@ from springtide.replicas.model.values import VALUE_BYTES_MAX, VALUES_MAX, ValueF
 from springtide.replicas.store import (
     Confirmed,
     Store,
-    StoreError,
+    StoreFault,
     StoreLimitError,
     StoreUnavailable,
     StoreUnreachableError,
@@ -23,7 +23,7 @@ LIMIT = ValueKey(ROOMS, "eu/limit")
 
 
 def texts(read: ValuesRead, folder: ValueFolder = ROOMS) -> dict[str, str] | None:
-    """Return what lies in a folder, None if it is not told."""
+    """Return a folder's values, or None if it is not watched."""
     return read.values.get(folder)
 
 
@@ -249,7 +249,7 @@ async def _written(store: Store, key: ValueKey, text: str) -> None:
     for _ in range(50):
         try:
             await store.put_value(key, text)
-        except StoreError:
+        except StoreFault:
             await asyncio.sleep(0.2)
         else:
             return

@@ -17,6 +17,7 @@ from springtide.base.errors import SpringtideError
 from springtide.cli.autoscaler.command import autoscaler
 from springtide.cli.bench.command import bench
 from springtide.cli.completion.command import completion
+from springtide.cli.consolidate.command import consolidate
 from springtide.cli.demo import demo
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.extender.command import extender
@@ -42,12 +43,12 @@ _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 @click.group(
     cls=SuggestingGroup,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog="Exit codes: 0 yes, 1 no, 2 wrong usage or input, 3 cluster or server unreachable, "
-    "4 denied, 70 internal error, 130 interrupted.",
+    epilog="Exit codes: 0 success, 1 negative or incomplete result, 2 invalid usage or input, 3 "
+    "cluster or server unreachable, 4 access denied, 70 internal error, 130 interrupted.",
 )
 @click.version_option(__version__, message="springtide %(version)s")
 def springtide() -> None:
-    """Elastic scheduling for accelerator clusters: what makes pending pods schedulable, and why."""
+    """Elastic scheduling for GPU and NPU clusters on Kubernetes."""
 
 
 @springtide.command("version")
@@ -57,6 +58,7 @@ def version() -> None:
 
 
 springtide.add_command(plan)
+springtide.add_command(consolidate)
 springtide.add_command(headroom)
 springtide.add_command(why)
 springtide.add_command(groups)
@@ -152,7 +154,9 @@ def _on_broken_pipe() -> int:
 
 def _on_disk_full(error: OSError) -> int:
     _discard_output(sys.stdout)
-    write_error(f"Error: standard output cannot be written: {error.strerror}. Make room.")
+    write_error(
+        f"Error: standard output cannot be written: {error.strerror}. Free some disk space."
+    )
     return USAGE
 
 

@@ -16,7 +16,7 @@ from springtide.wire.documents import decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS
 from springtide.wire.source import InputSource
-from tests.unit.state.test_schedulers import HEADER
+from tests.support.builders.manifests import SCHEDULER_HEADER
 
 GPU = "nvidia.com/gpu"
 MANAGED = {"urlPrefix": "x", "managedResources": [{"name": GPU, "ignoredByScheduler": True}]}
@@ -41,7 +41,7 @@ DEFAULT_FILTERS = (
 
 def read(**fields: Any) -> SchedulerConfiguration:
     found = decode(
-        [InputSource("scheduler.yaml", json.dumps({**HEADER, **fields}).encode())]
+        [InputSource("scheduler.yaml", json.dumps({**SCHEDULER_HEADER, **fields}).encode())]
     ).scheduler
     assert found is not None
     return found.configuration
@@ -79,22 +79,24 @@ def test_k1_an_empty_configuration_is_the_default_scheduler() -> None:
     ("fields", "complaint"),
     [
         pytest.param(
-            {"foo": 1}, "foo: kube-scheduler refuses this: strict decoding error: unknown", id="K2"
+            {"foo": 1},
+            "foo: kube-scheduler would reject this: strict decoding error: unknown",
+            id="K2",
         ),
         pytest.param(
             {"profiles": [{"schedulerName": "a"}, {}]},
-            "profiles[1].schedulerName: kube-scheduler refuses this: Required value",
+            "profiles[1].schedulerName: kube-scheduler would reject this: Required value",
             id="K3",
         ),
         pytest.param(
             {"extenders": [BINDING, BINDING]},
-            "extenders: kube-scheduler refuses this: Invalid value: "
+            "extenders: kube-scheduler would reject this: Invalid value: "
             '"found 2 extenders implementing bind"',
             id="K6",
         ),
         pytest.param(
             {"extenders": [MANAGED, MANAGED]},
-            "extenders[1].managedResources[0].name: kube-scheduler refuses this: "
+            "extenders[1].managedResources[0].name: kube-scheduler would reject this: "
             f'Invalid value: "{GPU}": duplicate extender managed resource name',
             id="K7",
         ),

@@ -108,7 +108,7 @@ class ApiWriter:
         self._lanes: dict[str, deque[Command]] = {}
         self._waiting = 0
         self._pressing = 0
-        self._room = asyncio.Semaphore(pace.requests_max)
+        self._request_slots = asyncio.Semaphore(pace.requests_max)
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.tell: OutcomeCallback = _unexpected_outcome
         self.answer: BindCallback = _unexpected_bind
@@ -144,7 +144,7 @@ class ApiWriter:
         for command in commands:
             if isinstance(command, AnswerBind):
                 self.answer(command)
-            elif self._has_room(command):
+            elif self._has_capacity(command):
                 self._queue(command)
             else:
                 self._drop(command)
@@ -156,7 +156,7 @@ class ApiWriter:
             await asyncio.wait({earlier})
         await self._with_retries(command)
 
-    def _has_room(self, command: Command) -> bool:
+    def _has_capacity(self, command: Command) -> bool:
         if isinstance(command, RecordEvent) and self._waiting - self._pressing >= WAITING_MAX:
             return False
         return self._waiting < self._pace.commands_max
@@ -175,7 +175,7 @@ class ApiWriter:
         self.dropped += 1
         bind = getattr(command, "bind", "")
         if bind:
-            message = "too many changes are waiting for the API server; try again later"
+            message = "the API write queue is full; retry later"
             self.tell(bind, CommandFailed(fault=FailureKind.OTHER, message=message))
 
     async def _drive(self, key: str) -> None:
@@ -278,7 +278,7 @@ class ApiWriter:
         try:
             found = await self._in_time(reading)
         except InvalidObjectError as error:
-            raise NotFoundError(f"No pod can be named {command.name!r}.") from error
+            raise NotFoundError(f"{command.name!r} is not a valid pod name.") from error
         if command.uid not in {"", found.metadata.uid}:
             raise NotFoundError(f"Pod {command.namespace}/{command.name} has another UID.")
         return PodRead(
@@ -296,14 +296,14 @@ class ApiWriter:
         return await self._in_time(self._cluster.patch(target, change))
 
     async def _in_time(self, work: Coroutine[object, object, T]) -> T:
-        async with self._room:
+        async with self._request_slots:
             try:
                 async with asyncio.timeout(self._pace.request_s):
                     return await work
             except TimeoutError as error:
                 raise ClusterTimeoutError(
-                    f"The API server gave no answer within {self._pace.request_s:g} s. "
-                    "Check that it is up and can be reached from here."
+                    f"The API server did not respond within {self._pace.request_s:g} s. Check that "
+                    "it is running and reachable."
                 ) from error
 
 
@@ -332,8 +332,8 @@ def _queue_key(command: Command) -> str:
 
 
 def _unexpected_outcome(bind: str, outcome: CommandResult) -> None:
-    raise AssertionError(f"nobody asked for the outcome of {bind}: {outcome}")
+    raise AssertionError(f"unexpected outcome for bind {bind}: {outcome}")
 
 
 def _unexpected_bind(result: AnswerBind) -> None:
-    raise AssertionError(f"nobody asked for a bind of {result.uid}")
+    raise AssertionError(f"unexpected bind result for {result.uid}")

@@ -37,14 +37,12 @@ from springtide.wire.extender import (
 )
 
 NO_NODES: Final = "extender args missing both Nodes and NodeNames"
-NOT_READY: Final = (
-    "the scheduler is still reading the cluster; it answers once it knows every node and pod"
-)
-NOT_LEADER: Final = "this replica does not lead; the one that holds the lease answers"
+NOT_READY: Final = "the scheduler's node and pod caches have not synced yet"
+NOT_LEADER: Final = "this replica is not the leader"
 STOPPING: Final = "the scheduler is shutting down"
 FILTERING_FAILED: Final = "FilteringFailed"
 BIND_TIMED_OUT: Final = (
-    "the node was not free in time, or the API server is slow; the bind is tried again"
+    "timed out waiting for the node lock or the API server; the bind will be retried"
 )
 
 
@@ -99,12 +97,12 @@ class SchedulerDriver:
         self.onlookers: list[Callable[[], None]] = []
         self._performer = performer
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._waits = waits
         self._log = log
         self._turns = KeyedLock()
         self._binding: dict[str, asyncio.Future[str]] = {}
-        performer.tell = self._tell
+        performer.tell = self._deliver_result
         performer.answer = self._answer
 
     @property
@@ -114,7 +112,7 @@ class SchedulerDriver:
 
     def now_s(self) -> float:
         """Return the Unix time."""
-        return self._calendar.unix_s()
+        return self._wall_clock.unix_s()
 
     def ask(self, commands: Commands) -> None:
         """Queue the commands of a step."""
@@ -194,7 +192,7 @@ class SchedulerDriver:
             why = await self._written(filtered)
         verdict = _verdict(candidates, filtered, why)
         took_s = self._clock.monotonic_s() - started_s
-        self._tell_filter(candidates, filtered, verdict, took_s=took_s)
+        self._log_filter(candidates, filtered, verdict, took_s=took_s)
         return verdict
 
     async def _written(self, filtered: FilterDecision) -> str:
@@ -213,7 +211,7 @@ class SchedulerDriver:
         self.ask(filtered.events)
         return ""
 
-    def _tell_filter(
+    def _log_filter(
         self,
         candidates: FilterArguments,
         filtered: FilterDecision,
@@ -281,7 +279,7 @@ class SchedulerDriver:
         if waiting is not None and not waiting.done():
             waiting.set_result(result.error)
 
-    def _tell(self, bind: str, outcome: CommandResult) -> None:
+    def _deliver_result(self, bind: str, outcome: CommandResult) -> None:
         self.live.is_entitled = self.holds()
         self.ask(self.live.outcome(bind, outcome, now_s=self.now_s()))
 

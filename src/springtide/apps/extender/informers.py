@@ -162,7 +162,7 @@ class ExtenderInformers:
             if "budgets" in self.heard:
                 group.create_task(self._follow_budgets())
             group.create_task(self._tick())
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     async def _follow_budgets(self) -> Never:
         budgets = self._scheduling.live.eviction_policy.budgets
@@ -188,7 +188,7 @@ class ExtenderInformers:
         status = self.heard[name]
 
         async def deliver(change: InformerEvent[T]) -> None:
-            self._hear(status, change)
+            self._on_change(status, change)
             try:
                 match change:
                     case Added() | Updated():
@@ -199,12 +199,12 @@ class ExtenderInformers:
                         pass
                     case _:
                         assert_never(change)
-            except Exception as error:  # noqa: BLE001 - one object is no reason to stop
+            except Exception as error:  # noqa: BLE001 - one object must not stop the watch
                 log_exception(self._log, name, error, change=repr(change)[:256])
 
         await self._cluster.follow(kind, deliver)
 
-    def _hear(self, status: InformerStatus, change: InformerEvent[T]) -> None:
+    def _on_change(self, status: InformerStatus, change: InformerEvent[T]) -> None:
         match change:
             case Interrupted(fault=fault, failures=failures):
                 if not status.fault:

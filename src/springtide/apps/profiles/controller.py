@@ -54,7 +54,7 @@ class ProfileController:
         )
         self.may_act: Callable[[], bool] = lambda: False
         self._cluster = cluster
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._log = log
         self._is_whole = False
         self._is_acting = False
@@ -63,22 +63,22 @@ class ProfileController:
     async def run(self) -> Never:
         """Watch and reconcile profiles until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._cluster.follow(_PROFILE, self._hear))
+            group.create_task(self._cluster.follow(_PROFILE, self._on_change))
             group.create_task(self._act())
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     def node_seen(self, node: Node) -> None:
         """Handle a node update. Errors are logged, so they cannot stop the shared informer."""
         try:
             self.verification.roster.node_seen(node)
-        except Exception as error:  # noqa: BLE001 - one node is no reason to stop
+        except Exception as error:  # noqa: BLE001 - one node must not stop the watch
             log_exception(self._log, "profiles", error, node=node.name)
 
     def node_gone(self, name: str) -> None:
         """Handle a deleted node."""
         self.verification.roster.node_gone(name)
 
-    async def _hear(self, change: InformerEvent[StoredProfile]) -> None:
+    async def _on_change(self, change: InformerEvent[StoredProfile]) -> None:
         match change:
             case Added(record=profile) | Updated(record=profile):
                 self.verification.roster.profile_seen(profile)
@@ -100,7 +100,7 @@ class ProfileController:
             await asyncio.sleep(TICK_S)
             try:
                 await self.turn()
-            except Exception as error:  # noqa: BLE001 - the next turn may be better
+            except Exception as error:  # noqa: BLE001 - retried on the next tick
                 log_exception(self._log, "profiles", error)
 
     async def turn(self) -> None:
@@ -109,6 +109,6 @@ class ProfileController:
         if is_acting != self._is_acting:
             self._is_acting = is_acting
             self.verification.lead(is_leading=is_acting)
-        commands = self.verification.tick(now_s=self._calendar.unix_s())
+        commands = self.verification.tick(now_s=self._wall_clock.unix_s())
         for failed in await self.performer.perform(commands, while_so=self.may_act):
             self.verification.failed(failed)

@@ -64,7 +64,6 @@ class BatchClient:
         self.close()
 
     def close(self) -> None:
-        """Close all connections."""
         self._runner.run(self._client.aclose())
         self._runner.close()
 
@@ -133,5 +132,5 @@ def _client(server: HttpTarget) -> httpx2.AsyncClient:
         return new_client(_HEADERS, tls=server.tls, limits=limits)
     except (ValueError, ImportError, httpx2.InvalidURL) as error:
         text = str(error).rstrip(".")
-        why = f"The proxy that the environment names cannot be used: {text}. Correct {_PROXIES}."
+        why = f"Invalid proxy in the environment: {text}. Correct {_PROXIES}."
         raise HttpConfigError("", why) from error

@@ -43,7 +43,9 @@ def open_listener(address: str) -> Listener:
     host, colon, port = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isdecimal() or not 0 <= int(port) < 1 << 16:
-        raise ListenError(f'"{address}" is no address to listen on; write it like 0.0.0.0:443.')
+        raise ListenError(
+            f'"{address}" is not a valid listen address; use host:port, for example 0.0.0.0:443.'
+        )
     # As in Go, a wildcard of either family serves both.
     is_dual = host in _WILDCARDS and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if is_dual or ":" in host else socket.AF_INET
@@ -56,8 +58,8 @@ def open_listener(address: str) -> Listener:
         )
     except OSError as error:
         raise ListenError(
-            f"{address} cannot be listened on: {error.strerror or error}. "
-            "Choose another address, or stop what uses it."
+            f"Cannot listen on {address}: {error.strerror or error}. Choose another address, "
+            "or stop the process that uses it."
         ) from error
     opened.settimeout(0.0)
     # Inherited by connections; asyncio sets it only on sockets with an explicit protocol. Headers
@@ -71,11 +73,11 @@ class _Server(uvicorn.Server):
     """A uvicorn server that accepts through a `ConnectionLimiter`."""
 
     def __init__(self, config: uvicorn.Config, *, connections_max: int, head_s_max: float) -> None:
-        self._told = asyncio.Event()
+        self._exit_requested = asyncio.Event()
         super().__init__(config)
         self._connections_max = connections_max
         self._head_s_max = head_s_max
-        self._doors: list[ConnectionLimiter] = []
+        self._limiters: list[ConnectionLimiter] = []
         self._admitting: list[asyncio.Task[Never]] = []
 
     @contextmanager
@@ -85,29 +87,29 @@ class _Server(uvicorn.Server):
 
     @property
     def should_exit(self) -> bool:
-        return self._told.is_set()
+        return self._exit_requested.is_set()
 
     @should_exit.setter
     def should_exit(self, is_told: bool) -> None:
-        (self._told.set if is_told else self._told.clear)()
+        (self._exit_requested.set if is_told else self._exit_requested.clear)()
 
     async def main_loop(self) -> None:
         """Tick once per second; uvicorn's ten ticks dominate the CPU use of an idle server."""
         while not await self.on_tick(0):
             with suppress(TimeoutError):
                 async with asyncio.timeout(TICK_S):
-                    await self._told.wait()
+                    await self._exit_requested.wait()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         options = AcceptOptions(
             meet=self._meet,
-            make_room=self._make_room,
+            make_room=self._close_idle,
             connections_max=self._connections_max,
             handshake_s_max=self._head_s_max,
             tls=self.config.ssl,
         )
-        self._doors = [ConnectionLimiter(each, options) for each in sockets or ()]
-        self._admitting = [asyncio.create_task(each.admit()) for each in self._doors]
+        self._limiters = [ConnectionLimiter(each, options) for each in sockets or ()]
+        self._admitting = [asyncio.create_task(each.admit()) for each in self._limiters]
         self.servers = []
         self.started = True
 
@@ -116,7 +118,7 @@ class _Server(uvicorn.Server):
         for task in self._admitting:
             task.cancel()
         await asyncio.gather(*self._admitting, return_exceptions=True)
-        for limiter in self._doors:
+        for limiter in self._limiters:
             limiter.close()
         await super().shutdown(sockets)
 
@@ -129,7 +131,7 @@ class _Server(uvicorn.Server):
             leave=leave,
         )
 
-    def _make_room(self) -> None:
+    def _close_idle(self) -> None:
         idle = [
             (each.rests_until_s, each)
             for each in self.server_state.connections

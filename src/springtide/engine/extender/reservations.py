@@ -38,8 +38,9 @@ LOOKUP_DELAY_MAX_S: Final = 60.0
 LOOKUPS_PER_TICK: Final = 32
 
 BOUND_EXTERNALLY: Final = (
-    "the pod was bound before its devices were written on it, so its plugin does not know them: give "
-    "the extender a bindVerb in kube-scheduler's configuration, or set reservationWrittenAt to filter"
+    "the pod was bound before its allocation was written, so the device plugin cannot read "
+    "it; set the extender's bindVerb in kube-scheduler's configuration, or set "
+    "reservationWrittenAt to filter"
 )
 
 
@@ -98,7 +99,6 @@ class PodTracker:
     # Informer events
 
     def see(self, pod: Pod, *, now_s: float) -> Commands:
-        """Handle a pod add or update."""
         self._unseen.pop(pod.uid, None)
         if pod.is_finished:
             self.forget(pod.uid)

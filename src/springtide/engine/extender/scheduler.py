@@ -64,7 +64,9 @@ class DeviceScheduler:
         policies: PolicyTable | None = None,
     ) -> None:
         """Start empty. `policies` are available in addition to the families' built-in ones."""
-        assert settings.writes_at_bind or not settings.leaves_choice, "nothing is reserved before"
+        assert settings.writes_at_bind or not settings.leaves_choice, (
+            "leaves_choice requires writes_at_bind"
+        )
         self.families = families
         self.settings = settings
         self.is_leading = True
@@ -108,15 +110,13 @@ class DeviceScheduler:
         """Handle a node add or update; `version` is its resource version."""
         wanted = self.stock.see(node, version=version, now_s=now_s)
         progress = self._queues.lock_seen(node.name, now_s=now_s)
-        return (*self._asking(node.name, wanted), *self._went_on(progress))
+        return (*self._patch_node(node.name, wanted), *self._went_on(progress))
 
     def node_gone(self, name: str, *, now_s: float) -> Commands:
-        """Handle a node deletion."""
         self.stock.forget(name)
         return self._went_on(self._queues.lock_seen(name, now_s=now_s))
 
     def pod_seen(self, pod: Pod, *, now_s: float) -> Commands:
-        """Handle a pod add or update."""
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
@@ -134,26 +134,24 @@ class DeviceScheduler:
         return self._ended(uid, now_s=now_s)
 
     def quota_seen(self, quota: NamespaceQuota) -> None:
-        """Handle a ResourceQuota add or update."""
         if self._limiting.see(quota):
             self.restrict(self._limiting.limits())
 
     def quota_gone(self, namespace: str, name: str) -> None:
-        """Handle a ResourceQuota deletion."""
         if self._limiting.forget(namespace, name):
             self.restrict(self._limiting.limits())
 
     def lead(self, *, is_leading: bool, now_s: float) -> Commands:
         """Handle a change of leadership."""
         self.is_leading = is_leading
-        return self._judged_again(self.stock.all(), now_s=now_s) if is_leading else ()
+        return self._recheck_health(self.stock.all(), now_s=now_s) if is_leading else ()
 
     def tick(self, *, now_s: float) -> Commands:
         """Process timeouts. Call about once a second; the interval is their resolution."""
         changes = self.ledger.changes
         if changes.position - changes.start > LOG_MAX:
             changes.forget(changes.position - LOG_KEPT)
-        handshakes = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
+        handshakes = self._recheck_health(self.stock.overdue(now_s), now_s=now_s)
         expired = self._led(self.tracking.expire(now_s=now_s))
         binds = self._went_on(self._queues.pass_time(now_s=now_s))
         commands = (*handshakes, *expired, *binds, *self.tracking.lookups(now_s=now_s))
@@ -173,9 +171,9 @@ class DeviceScheduler:
         held = self.holders.get(pod.uid)
         if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
             # The caller's view is stale. Do not release the devices of a bound pod.
-            return FilterDecision(error=f"pod {pod.key} is bound to node {held.node} already")
+            return FilterDecision(error=f"pod {pod.key} is already bound to node {held.node}")
         if self._queues.is_in_flight(pod.uid):
-            return FilterDecision(error=f"pod {pod.key} is being bound already")
+            return FilterDecision(error=f"pod {pod.key} is already being bound")
         self.tracking.release(pod, now_s=now_s)
         cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
         self._know(pod)
@@ -222,17 +220,17 @@ class DeviceScheduler:
         if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
             return self._unknown(uid, name, node)
         if uid in self._queues:
-            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
+            return (AnswerBind(uid=uid, error=f"pod {pod.key} is already being bound"),)
         if node not in self.stock:
             event = events.binding_failed(pod, f"failed to get node {node}")
-            return self._refused(pod, f'node "{node}" not found', event)
-        has_devices, locks = self._asks_devices(pod), self._locks_of(pod)
+            return self._fail_bind(pod, f'node "{node}" not found', event)
+        has_devices, locks = self._requests_devices(pod), self._locks_of(pod)
         error = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
         if has_devices and not locks:
             # Other binds are checked once they hold their locks.
             error = error or self._objecting.outdated(uid)
         if error:
-            return self._refused(pod, error, events.binding_failed(pod, error))
+            return self._fail_bind(pod, error, events.binding_failed(pod, error))
         writes = self.tracking.begin_binding(uid) if has_devices else None
         wait_s = self.settings.lock_wait_s if pod.gang_links else self.settings.single_wait_s
         bind = BindState(
@@ -290,7 +288,7 @@ class DeviceScheduler:
     def _is_allocating(self, owner: LockOwner, node: str) -> bool:
         return self.tracking.is_allocating(self._names.get(owner, ""), node)
 
-    def _asks_devices(self, pod: Pod) -> bool:
+    def _requests_devices(self, pod: Pod) -> bool:
         pod_class = self.class_of(pod)
         return bool(pod_class.asks) or pod_class.refusal is not None
 
@@ -311,7 +309,7 @@ class DeviceScheduler:
         if unsupported := self._unsupported.scheduling_error(pod):
             return unsupported
         if self._queues.is_full(node):
-            return f"too many pods wait for node {node} to be unlocked: node lock contention"
+            return f"too many pods are waiting for node {node} to be unlocked: node lock contention"
         if has_devices and not self.settings.leaves_choice:
             return self._objecting.unreserved(pod, node)
         error = self._objecting.foreign(pod, self.settings.scheduler_name)
@@ -320,7 +318,7 @@ class DeviceScheduler:
         with self.nominations.applied_to(pod):
             return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
 
-    def _refused(self, pod: Pod, error: str, event: Command) -> Commands:
+    def _fail_bind(self, pod: Pod, error: str, event: Command) -> Commands:
         """Fail a bind before it starts, and release its reservation."""
         withdrawn = self.tracking.withdraw(pod.uid)
         return (event, *self._led(withdrawn), AnswerBind(uid=pod.uid, error=error))
@@ -385,12 +383,12 @@ class DeviceScheduler:
     def _led(self, commands: Commands) -> Commands:
         return commands if self.is_leading else ()
 
-    def _asking(self, name: str, wanted: Mapping[str, str | None]) -> Commands:
+    def _patch_node(self, name: str, wanted: Mapping[str, str | None]) -> Commands:
         return self._led((PatchNode(name=name, annotations=wanted),) if wanted else ())
 
-    def _judged_again(self, nodes: Sequence[CachedNode], *, now_s: float) -> Commands:
+    def _recheck_health(self, nodes: Sequence[CachedNode], *, now_s: float) -> Commands:
         return tuple(
             command
             for known in nodes
-            for command in self._asking(known.node.name, self.stock.judge(known, now_s=now_s))
+            for command in self._patch_node(known.node.name, self.stock.judge(known, now_s=now_s))
         )

@@ -39,7 +39,7 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
     """Convert a Pod, or raise MalformedObjectError."""
     metadata, status = read.metadata, read.status or _NO_STATUS
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the pod has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the pod has no name; set one.")
     namespace = metadata.namespace or DEFAULT_NAMESPACE
     spec = to_spec(read.spec, parts, is_manifest=is_manifest)
     if is_manifest:
@@ -70,6 +70,9 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
         ),
         priority_class=read.spec.priority_class_name,
         has_deadline=read.spec.active_deadline_seconds is not None,
+        deleted=metadata.deletion_timestamp or "",
+        grace_s=read.spec.termination_grace_period_seconds,
+        local_volumes=_local_volumes(read.spec.volumes),
         gang_links=gang_links(metadata, read.spec, owner),
         preferences=to_preferences(
             read.spec, parts, labels=metadata.labels if is_manifest else None
@@ -83,6 +86,14 @@ def to_owner(metadata: schema.Metadata) -> Owner | None:
         if each.controller:
             return Owner(kind=each.kind, name=each.name, uid=each.uid)
     return None
+
+
+def _local_volumes(volumes: tuple[schema.Volume, ...]) -> tuple[str, ...]:
+    names: tuple[str, ...] = ()
+    for each in volumes:
+        if each.host_path is not None or (each.empty_dir and each.empty_dir.medium != "Memory"):
+            names += (each.name,)
+    return names
 
 
 def _unscheduled(conditions: tuple[schema.Condition, ...]) -> schema.Condition:

@@ -35,7 +35,7 @@ def two_nodes() -> FakeCluster:
     return world
 
 
-# The pod of the second asks for no card until admission has made it ask for one.
+# The second pod gets its device count only at admission.
 @pytest.mark.parametrize(("form", "best"), [("names", 10), ("nodes", 0)])
 def test_recorded_calls_are_answered_with_the_nodes_and_their_scores(form: str, best: int) -> None:
     world = two_nodes()
@@ -104,6 +104,6 @@ def test_faults_are_told_by_status_because_the_answer_has_no_place_for_them() ->
 
             assert (broken.status, large.status, following.status) == (400, 413, 503)
             assert b"unexpected EOF" in broken.body
-            assert b"does not lead" in following.body
+            assert b"is not the leader" in following.body
 
     run(work())

@@ -28,9 +28,9 @@ def test_a_note_says_what_is_done_and_how_far_it_is() -> None:
 def test_what_begins_has_placed_nothing_yet() -> None:
     note = ProgressState()
     note.placed(1204, 2000)
-    note.begin("Explaining what fits nowhere")
+    note.begin("Explaining unschedulable pods")
 
-    assert note.text(80) == "Explaining what fits nowhere…"
+    assert note.text(80) == "Explaining unschedulable pods…"
 
 
 def test_nothing_is_said_before_anything_begins() -> None:
@@ -40,7 +40,7 @@ def test_nothing_is_said_before_anything_begins() -> None:
 @pytest.mark.parametrize("width", [20, 40, 50])
 def test_a_note_stays_within_the_line(width: int) -> None:
     note = ProgressState()
-    note.begin("Planning: the nodes that are there")
+    note.begin("Planning: existing nodes")
     note.placed(100_000, 200_000)
 
     assert len(note.text(width)) < width

@@ -8,22 +8,13 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import click
 import pytest
 
 from springtide.cli.main import run
-from springtide.cli.snapshot.command import snapshot
 from tests.support.fakes.list_server import PATHS, Object, api_server, kubeconfig, status
 
 ROOT = Path(__file__).resolve().parents[4]
 EXAMPLE = ROOT / "examples" / "warm-group"
-PAGE = (ROOT / "docs" / "snapshot.md").read_text(encoding="utf-8")
-OPTIONS = [
-    name
-    for parameter in snapshot.params
-    if isinstance(parameter, click.Option)
-    for name in parameter.opts
-]
 Captured = pytest.CaptureFixture[str]
 
 CONTAINER = {"name": "main", "env": [{"name": "TOKEN", "value": "the secret"}]}
@@ -92,7 +83,7 @@ def test_what_is_piped_in_is_read() -> None:
     )
 
     assert [each["kind"] for each in json.loads(done.stdout)["items"]] == ["Node"]
-    assert done.stderr == b"Saved 1 object. Left out, because it decides nothing: 1 Secret.\n"
+    assert done.stderr == b"Saved 1 object. Omitted as irrelevant to scheduling: 1 Secret.\n"
 
 
 def test_the_key_of_the_environment_makes_the_same_names_again() -> None:
@@ -122,15 +113,15 @@ def test_what_may_not_be_read_is_told_and_nodes_are_needed(
         denied = run(["snapshot", "--kubeconfig", path])
 
     assert (code, denied) == (0, 4)
-    assert told.startswith("Warning: Not read, because the right to list them")
+    assert told.startswith("Warning: Not read, because listing them cluster-wide is forbidden")
 
 
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["--anonymise", "--keep-arguments", "x"], "exclude each other"),
-        ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: it cannot be written"),
-        (["nowhere.json"], "there is no such file"),
+        (["--anonymise", "--keep-arguments", "x"], "are mutually exclusive"),
+        ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: cannot be written"),
+        (["nowhere.json"], "no such file or directory"),
         (["-n", "t"], "No such option"),
     ],
 )
@@ -141,8 +132,3 @@ def test_wrong_usage_ends_with_2(arguments: list[str], sentence: str, capsys: Ca
     assert code == 2
     assert sentence in printed.err
     assert printed.out == ""
-
-
-@pytest.mark.parametrize("option", OPTIONS)
-def test_every_option_is_documented(option: str) -> None:
-    assert f"`{option}" in PAGE

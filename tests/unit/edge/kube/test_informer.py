@@ -65,7 +65,7 @@ NAMES = TypedResource(PODS, name_of)
 
 
 class Followed:
-    """Pods that are followed: the server, and what was told and when."""
+    """A pod informer, its server and its timestamped events."""
 
     def __init__(self, *, bookmark_s: float = 60.0) -> None:
         self.store = ObjectStore()
@@ -90,7 +90,7 @@ class Followed:
         return (await self.inbox.get())[1]
 
     async def timed(self) -> tuple[float, InformerEvent[str]]:
-        """Return the next change and when it was told."""
+        """Return the next event and its time."""
         return await self.inbox.get()
 
     async def until(self, kind: type[Any]) -> list[InformerEvent[str]]:
@@ -102,12 +102,10 @@ class Followed:
 
     @property
     def watches(self) -> list[ReceivedRequest]:
-        """Return the watches that were asked for."""
         return [each for each in self.api.asked if "watch" in each.query]
 
     @property
     def lists(self) -> list[ReceivedRequest]:
-        """Return the pages that were asked for."""
         return [each for each in self.api.asked if "watch" not in each.query]
 
 
@@ -302,7 +300,7 @@ def test_a_watch_that_the_server_ends_at_once_is_a_failure() -> None:
         (interrupted,) = await pods.until(Interrupted)
 
         assert isinstance(interrupted, Interrupted)
-        assert "ended the watch of /api/v1/pods at once" in str(interrupted.fault)
+        assert "closed the watch of /api/v1/pods immediately" in str(interrupted.fault)
 
     played(pods, play)
 
@@ -578,7 +576,7 @@ def test_a_watch_that_is_cut_inside_an_object_goes_on_before_it() -> None:
         told = [await pods.next(), await pods.next()]
 
         assert isinstance(told[0], Interrupted)
-        assert "cut inside an object" in str(told[0].fault)
+        assert "in the middle of an object" in str(told[0].fault)
         assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "100"]
 
     played(pods, play)

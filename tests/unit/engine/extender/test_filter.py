@@ -103,7 +103,7 @@ def test_an_ask_that_makes_no_sense_is_refused_everywhere_with_the_containers_na
     answer = cluster.filter(pod("odd", others={"nvidia.com/gpu": 1, GPUMEM: "1500m"}))
 
     assert list(answer.refusals) == ["n1"]
-    assert "container main asks nvidia.com/gpumem" in answer.refusals["n1"]
+    assert "container main requests nvidia.com/gpumem" in answer.refusals["n1"]
     assert not cluster.live.ledger.holdings
 
 
@@ -450,7 +450,7 @@ def test_a_pod_that_is_bound_already_is_not_given_other_devices() -> None:
 
     answer = cluster.live.filter(wanted, ["n1", "n2"], now_s=NOW_S)
 
-    assert answer.error == "pod default/p is bound to node n1 already"
+    assert answer.error == "pod default/p is already bound to node n1"
     assert cluster.used("n1") == {"GPU-a": (1, 1000, 0)}
 
 

@@ -33,8 +33,6 @@ class NominatedPod(msgspec.Struct, frozen=True):
 
 
 class NominatedPods:
-    """Nominated pods by row."""
-
     def __init__(self, nominees: Iterable[NominatedPod] = ()) -> None:
         self._by_row: dict[int, list[NominatedPod]] = {}
         for each in nominees:
@@ -73,7 +71,7 @@ class FilterRunner:
         self.framework = framework
         self.overlay = overlay
         self.prepared = framework.prepare(ask, overlay.ledger)
-        self._ask = ask
+        self._pod_info = ask
         self._latest = (overlay.ledger.presences.version, self.prepared)
         self._promised = promised
         self._promised_rows = list(promised)
@@ -95,7 +93,7 @@ class FilterRunner:
 
     def verdicts_now(self, rows: Rows) -> FilterResults:
         """Filter rows in their current state. Several rows require `is_by_row`."""
-        assert self.is_by_row or len(rows) <= 1, "a trial on one row is seen from the others"
+        assert self.is_by_row or len(rows) <= 1, "these rows are not independent"
         return self._with_nominees(self._evaluate(self._now(), rows), rows)
 
     def told(self, verdicts: FilterResults, index: int) -> Rejection | None:
@@ -135,7 +133,7 @@ class FilterRunner:
         ledger = self.overlay.ledger
         version, prepared = self._latest
         if version != ledger.presences.version or not self.prepared.lasts_by_row:
-            prepared = self.framework.prepare_beside(self.prepared, self._ask, ledger)
+            prepared = self.framework.prepare_beside(self.prepared, self._pod_info, ledger)
             self._latest = (ledger.presences.version, prepared)
         return prepared
 

@@ -17,8 +17,7 @@ from springtide.engine.scheduler.framework.delayed_binding import (
 )
 from springtide.engine.scheduler.framework.interface import PreFilterSuccess, RowSelection
 from springtide.engine.scheduler.framework.label_columns import columns_of
-from springtide.engine.scheduler.framework.volume_binding import VolumeBinding as Rule
-from springtide.engine.scheduler.framework.volume_binding import VolumeBindingCheck
+from springtide.engine.scheduler.framework.volume_binding import VolumeBinding, VolumeBindingCheck
 from springtide.engine.scheduler.framework.volume_topology import selected_by
 from springtide.engine.scheduler.scoring.interface import ScoreResult, unnormalized
 from springtide.engine.scheduler.scoring.piecewise_linear import PiecewiseLinear, round_half_up
@@ -37,12 +36,12 @@ class VolumeBindingScore:
     def __init__(self, shape: Sequence[ShapePoint], storage: StorageObjects | None = None) -> None:
         self._line = PiecewiseLinear(shape)
         self._storage = storage or StorageObjects()
-        self._rule = Rule(storage)
+        self._filter = VolumeBinding(storage)
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Score requested against available storage, by storage class."""
         zeros: Int64 = np.zeros(len(selected.rows), np.int64)
-        prepared = self._rule.prepare(ask.framework, ledger)
+        prepared = self._filter.prepare(ask.framework, ledger)
         if not isinstance(prepared, PreFilterSuccess) or not isinstance(
             prepared.check, VolumeBindingCheck
         ):
@@ -55,7 +54,7 @@ class VolumeBindingScore:
         for each in served:
             has_volume |= each.chosen != NONE
         by_volume = self._average(_of_volumes(served, len(zeros)), len(zeros))
-        by_capacity = self._average(self._of_room(waiting, ledger, selected), len(zeros))
+        by_capacity = self._average(self._usage_by_capacity(waiting, ledger, selected), len(zeros))
         return unnormalized(np.where(has_volume, by_volume, by_capacity))
 
     def _average(self, uses: dict[str, "_StorageUsage"], rows: int) -> Int64:
@@ -67,7 +66,7 @@ class VolumeBindingScore:
             classes += use.counts
         return round_half_up(sums / np.maximum(classes, 1))
 
-    def _of_room(
+    def _usage_by_capacity(
         self, waiting: DelayedClaims, ledger: Ledger, selected: RowSelection
     ) -> dict[str, "_StorageUsage"]:
         columns = columns_of(ledger.labelsets)

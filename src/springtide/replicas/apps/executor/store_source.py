@@ -37,13 +37,13 @@ class StoreSource:
         self._store = store
         self._workload = workload
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._age_s_max = age_s_max
         self._status: ScalingStatus | None = None
         self._members: tuple[Member, ...] = ()
         self._records: dict[int, ProtectionRecord] | None = None
         self._confirmed_s: float | None = None
-        self._why = "the store has told nothing yet"
+        self._why = "the store has not been read yet"
 
     async def follow(self) -> Never:
         """Watch the store until cancelled."""
@@ -56,7 +56,7 @@ class StoreSource:
         status, records = self._status, self._records
         expect = None
         if status is not None:
-            expect = exported_replicas(status, int(self._calendar.unix_s() * 1000))
+            expect = exported_replicas(status, int(self._wall_clock.unix_s() * 1000))
         ready = self._ready()
         return DesiredState(
             generation=None if status is None else status.generation,
@@ -69,7 +69,7 @@ class StoreSource:
     def _take(self, event: StoreEvent) -> None:
         match event:
             case StoreUnavailable(why=why):
-                self._why = f"the store is away: {why}"
+                self._why = f"the store is unavailable: {why}"
                 return
             case StatusRead(status=status):
                 self._take_status(status)
@@ -87,10 +87,10 @@ class StoreSource:
         if status is None:
             self._status, self._why = None, "there is no status"
             return
-        now_ms = int(self._calendar.unix_s() * 1000)
+        now_ms = int(self._wall_clock.unix_s() * 1000)
         problem = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
         if problem:
-            self._why = f"the stored status is not followed: {problem}"
+            self._why = f"the stored status is invalid: {problem}"
         else:
             self._status = status
 

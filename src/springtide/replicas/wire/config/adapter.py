@@ -1,7 +1,7 @@
 """Schema and validation of ReplicasAdapterConfiguration.
 
 By default the adapter serves the two replica metrics, and an index only if all members report. The
-`check_*` functions raise `InvalidDocument`.
+`check_*` functions raise `InvalidDocumentError`.
 """
 
 import re
@@ -30,42 +30,59 @@ _HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
 
 class PrometheusEntry(Strict, frozen=True, kw_only=True):
     url: str
+    """Base URL. `/api/v1/query` is appended, and query parameters are kept."""
     timeout: str = "3s"
+    """Request timeout."""
     token_file: str = ""
+    """File with the bearer token to send."""
     headers: dict[str, str] = {}
+    """Additional HTTP headers."""
     tls: ClientTlsEntry = ClientTlsEntry()
     queries: int = 20
+    """Maximum concurrent queries."""
 
 
 class UpstreamEntry(Strict, frozen=True, kw_only=True):
-    """An external metrics server for the metrics that are not configured here."""
-
     url: str
+    """External metrics server that receives requests for unconfigured metrics."""
     timeout: str = "3s"
+    """Request timeout."""
     token_file: str = ""
+    """File with the bearer token to send."""
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
 class ObjectEntry(Strict, frozen=True, kw_only=True):
-    """The kind of workload that a metric describes, and the label that names it."""
-
     kind: Literal["StatefulSet", "Deployment", "ReplicaSet"] = "StatefulSet"
+    """Workload kind, unless the selector has `hpa_target_kind`."""
     name_label: str = "hpa_target_name"
+    """Label that holds the workload's name."""
 
 
 class MetricEntry(Strict, frozen=True, kw_only=True):
     name: str
+    """Metric name in the HPA."""
     role: Literal["expected", "index", "plain"] = "plain"
+    """`expected` is the desired count and `index` the floor. `plain` is not rounded."""
     series: tuple[str, ...] = ()
+    """Names in Prometheus. Default: `name`, with or without `_count`."""
     aggregator: Literal["max", "min", "sum"] = "max"
+    """Combines samples. Must be `max` unless the role is `plain`."""
     namespace_label: str = "k8s_namespace_name"
+    """Label that holds the namespace."""
     member_label: str = "instance"
+    """Label that distinguishes members."""
     required_selector: tuple[str, ...] = ("hpa_target_name",)
+    """Labels for which a request must select exactly one value."""
     object: ObjectEntry = ObjectEntry()
     max_age: str = "60s"
+    """Older samples are ignored. Must exceed the export and scrape delays together."""
     hold: str = "30s"
+    """How long to serve the cached value while Prometheus is unavailable."""
     refresh: str = "5s"
+    """Minimum interval between queries."""
     coverage: Literal["", "pods", "records", "none"] = ""
+    """How missing members are detected. Default for an index: `pods`."""
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -90,21 +107,28 @@ class AdapterDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ReplicasAdapterConfiguration"] = KIND
     metadata: dict[str, object] = {}
     bind_address: str = ":6443"
+    """Listen address."""
     metrics_bind_address: str = ":9396"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     tls: TlsFilesEntry = TlsFilesEntry()
     front_proxy: Literal["required", "none"] = "required"
+    """`none` accepts only tokens, not the API server's front-proxy certificate."""
     request_timeout: str = "10s"
+    """Timeout of API server requests."""
     shutdown_delay: str = "5s"
+    """How long to keep serving after SIGTERM."""
     prometheus: PrometheusEntry
     upstream: UpstreamEntry | None = None
     serves_custom_metrics: bool = False
+    """Also serve `custom.metrics.k8s.io`."""
     metrics: tuple[MetricEntry, ...] = (EXPECTED, INDEX)
+    """At most 256. Default: `hpa_expect_replicas` and `hpa_stateful_index`."""
 
 
 def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
-    """Decode and validate the document, or raise `InvalidDocument`."""
+    """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, AdapterDocument, origin=origin)
     for name, text in (
         ("requestTimeout", document.request_timeout),
@@ -120,30 +144,28 @@ def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
 
 
 def seconds(text: str, path: FieldPath, *, origin: Origin) -> float:
-    """Parse a non-negative duration, or raise `InvalidDocument`."""
+    """Parse a non-negative duration, or raise `InvalidDocumentError`."""
     try:
         found = parse_duration_ns(text) / SECOND_NS
     except MalformedDurationError as error:
-        reason = f'"{text}" is no duration; write it like 30s, 5m or 1h.'
+        reason = f'"{text}" is not a duration; use a value like 30s, 5m or 1h.'
         raise origin.fault(path, reason) from error
     if found < 0:
-        raise origin.fault(path, f'"{text}" is before it began; write no sign.')
+        raise origin.fault(path, f'"{text}" is negative; use 0s or more.')
     return found
 
 
 def check_tls(tls: TlsFilesEntry, origin: Origin) -> None:
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:
-            reason = (
-                "the API server speaks TLS only; name the PEM file of the server's certificate."
-            )
+            reason = "the API server requires TLS; set the path of the PEM file."
             raise origin.fault(("tls", name), reason)
 
 
 def check_prometheus(entry: PrometheusEntry, origin: Origin) -> None:
     check_server(entry, ("prometheus",), origin)
     if not 1 <= entry.queries <= QUERIES_MAX:
-        reason = f"{entry.queries} cannot be; write 1 to {QUERIES_MAX}."
+        reason = f"{entry.queries} is out of range; use 1 to {QUERIES_MAX}."
         raise origin.fault(("prometheus", "queries"), reason)
 
 
@@ -155,7 +177,7 @@ def check_server(entry: PrometheusEntry | UpstreamEntry, path: FieldPath, origin
 
 
 def check_headers(headers: Mapping[str, str], path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for a header that cannot be sent, without quoting its value."""
+    """Raise InvalidDocumentError for a header that cannot be sent, without quoting its value."""
     for name, value in headers.items():
         if not _HEADER_NAME.fullmatch(name):
             raise origin.fault(path, "a header name is invalid; use letters, digits and hyphens.")
@@ -171,24 +193,24 @@ def check_address(url: str, path: FieldPath, origin: Origin) -> None:
     except ValueError:
         is_good = False
     if not is_good:
-        reason = f'"{url}" is no address; write it like http://prometheus.monitoring:9090.'
+        reason = f'"{url}" is not a valid URL; use the form http://prometheus.monitoring:9090.'
         raise origin.fault(path, reason)
 
 
 def check_positive(text: str, path: FieldPath, origin: Origin) -> None:
     if seconds(text, path, origin=origin) <= 0:
-        raise origin.fault(path, f'"{text}" leaves no time at all; write more.')
+        raise origin.fault(path, f'the duration must be positive, got "{text}".')
 
 
 def _check_metrics(metrics: tuple[MetricEntry, ...], origin: Origin) -> None:
     if not 1 <= len(metrics) <= METRICS_MAX:
-        reason = f"{len(metrics)} metrics cannot be served; write 1 to {METRICS_MAX}."
+        reason = f"expected 1 to {METRICS_MAX} metrics, got {len(metrics)}."
         raise origin.fault(("metrics",), reason)
     names: set[str] = set()
     for index, each in enumerate(metrics):
         path = ("metrics", index)
         if each.name in names:
-            reason = f'"{each.name}" is there twice; give each metric a name of its own.'
+            reason = f'duplicate metric "{each.name}"; use unique names.'
             raise origin.fault((*path, "name"), reason)
         names.add(each.name)
         check_metric(each, path, origin)
@@ -196,10 +218,10 @@ def _check_metrics(metrics: tuple[MetricEntry, ...], origin: Origin) -> None:
 
 def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
     if not _METRIC.fullmatch(metric.name) or len(metric.name) > NAME_CHARS_MAX:
-        reason = f'"{metric.name}" is no name of a metric; write letters, digits, _ . and -.'
+        reason = f'"{metric.name}" is not a valid metric name; use letters, digits, _ . and -.'
         raise origin.fault((*path, "name"), reason)
     if len(metric.names) > SERIES_MAX:
-        reason = f"{len(metric.names)} names are too many; write at most {SERIES_MAX}."
+        reason = f"expected at most {SERIES_MAX} names, got {len(metric.names)}."
         raise origin.fault((*path, "series"), reason)
     for each in metric.names:
         check_series(each, (*path, "series"), origin)
@@ -209,24 +231,24 @@ def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
     ):  # fmt: skip
         check_positive(text, (*path, name), origin)
     if metric.coverage == "records" and metric.role != "index":
-        reason = "records say which index holds state; write pods or none, or `role: index`."
+        reason = "records requires `role: index`; set that role, or use pods or none."
         raise origin.fault((*path, "coverage"), reason)
     if metric.role != "plain" and metric.aggregator != "max":
-        reason = f"{metric.aggregator} would count replicas wrongly; write max, or another role."
+        reason = f"{metric.aggregator} would miscount replicas; use max, or `role: plain`."
         raise origin.fault((*path, "aggregator"), reason)
 
 
 def check_label(label: str, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for an invalid Prometheus label name."""
+    """Raise InvalidDocumentError for an invalid Prometheus label name."""
     if not _LABEL.fullmatch(label):
-        reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
+        reason = f'"{label}" is not a valid Prometheus label; use letters, digits and _.'
         raise origin.fault(path, reason)
 
 
 def check_series(name: str, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for an invalid Prometheus metric name."""
+    """Raise InvalidDocumentError for an invalid Prometheus metric name."""
     if not _SERIES.fullmatch(name):
-        reason = f'"{name}" is no series of Prometheus; write letters, digits, _ and :.'
+        reason = f'"{name}" is not a valid Prometheus metric name; use letters, digits, _ and :.'
         raise origin.fault(path, reason)
 
 
@@ -240,10 +262,12 @@ def _check_labels(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
         if label:
             check_label(label, (*path, name), origin)
     if not all(metric.required_selector) or not metric.required_selector:
-        reason = "without one, samples of all workloads would count as one; name a label."
+        reason = "a label is required, or the samples of all workloads would be mixed."
         raise origin.fault((*path, "requiredSelector"), reason)
     if not metric.member_label:
-        raise origin.fault((*path, "memberLabel"), "it tells members apart; name a label.")
+        raise origin.fault(
+            (*path, "memberLabel"), "a label that identifies the member is required."
+        )
     if metric.checks_members and metric.object.name_label not in metric.required_selector:
         reason = f'"{metric.object.name_label}" names the workload; add it to requiredSelector.'
         raise origin.fault((*path, "object", "nameLabel"), reason)

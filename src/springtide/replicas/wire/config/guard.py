@@ -32,18 +32,21 @@ _MARK: Final = re.compile(r"([a-z0-9.-]{1,253}/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61
 
 
 class ExemptEntry(Strict, frozen=True, kw_only=True):
-    """Users and groups that may scale below the floor."""
-
     users: tuple[str, ...] = ()
+    """Users who may scale below the floor."""
     groups: tuple[str, ...] = ("system:masters",)
+    """Groups that may."""
 
 
 class GuardedWorkloadEntry(Strict, frozen=True, kw_only=True):
     """A workload that is guarded even without the mark."""
 
     namespace: str
+    """Workload namespace."""
     name: str
+    """Workload name."""
     kind: Literal["StatefulSet", "Deployment"] = "StatefulSet"
+    """Workload kind."""
 
 
 class GuardDocument(Strict, frozen=True, kw_only=True):
@@ -53,21 +56,28 @@ class GuardDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ReplicasGuardConfiguration"] = KIND
     metadata: dict[str, object] = msgspec.field(default_factory=dict)
     bind_address: str = ":8443"
+    """Listen address."""
     metrics_bind_address: str = ":9397"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     tls: TlsFilesEntry = TlsFilesEntry()
     request_timeout: str = "3s"
+    """Timeout for reading the workload and its floor."""
     shutdown_delay: str = "5s"
+    """How long to keep serving after SIGTERM."""
     prometheus: PrometheusEntry
     index: MetricEntry = INDEX
+    """The floor metric, with `role: index`. Default: `hpa_stateful_index`."""
     exempt: ExemptEntry = ExemptEntry()
     mark: str = MARK
+    """Workloads with this label or annotation set to `true` are guarded."""
     workloads: tuple[GuardedWorkloadEntry, ...] = ()
+    """Additional workloads to guard."""
 
 
 def read_guard(value: object, *, origin: Origin) -> GuardDocument:
-    """Decode and validate the document, or raise `InvalidDocument`."""
+    """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, GuardDocument, origin=origin)
     check_positive(document.request_timeout, ("requestTimeout",), origin)
     seconds(document.shutdown_delay, ("shutdownDelay",), origin=origin)
@@ -81,32 +91,32 @@ def read_guard(value: object, *, origin: Origin) -> GuardDocument:
 def _check_index(metric: MetricEntry, origin: Origin) -> None:
     check_metric(metric, ("index",), origin)
     if metric.role != "index":
-        reason = f"{metric.role} says nothing of state; write index."
+        reason = f"the guard cannot use the role {metric.role}; use index."
         raise origin.fault(("index", "role"), reason)
     name = metric.object.name_label
     if metric.required_selector != (name,):
-        reason = f"a guard knows no more of a workload than its name; write [{name}]."
+        reason = f"the guard selects workloads only by name; use [{name}]."
         raise origin.fault(("index", "requiredSelector"), reason)
 
 
 def _check_guarded(document: GuardDocument, origin: Origin) -> None:
     if document.mark and not _MARK.fullmatch(document.mark):
-        reason = f'"{document.mark}" is no key of a label; write it like {MARK}.'
+        reason = f'"{document.mark}" is not a valid label key; use the form {MARK}.'
         raise origin.fault(("mark",), reason)
     if not document.mark and not document.workloads:
-        reason = "nothing at all would be guarded; write a mark, or list workloads."
+        reason = "no workload would be guarded; set mark, or list workloads."
         raise origin.fault(("mark",), reason)
     if len(document.workloads) > WORKLOADS_MAX:
-        reason = f"{len(document.workloads)} are too many; write {WORKLOADS_MAX} at most."
+        reason = f"expected at most {WORKLOADS_MAX} entries, got {len(document.workloads)}."
         raise origin.fault(("workloads",), reason)
     for index, each in enumerate(document.workloads):
         for name, text in (("namespace", each.namespace), ("name", each.name)):
             if not text:
-                raise origin.fault(("workloads", index, name), "it is empty; name it.")
+                raise origin.fault(("workloads", index, name), "a non-empty value is required.")
     for name, listed in (("users", document.exempt.users), ("groups", document.exempt.groups)):
         if len(listed) > EXEMPT_MAX:
-            reason = f"{len(listed)} are too many; write {EXEMPT_MAX} at most."
+            reason = f"expected at most {EXEMPT_MAX} entries, got {len(listed)}."
             raise origin.fault(("exempt", name), reason)
         if "" in listed:
-            reason = "an empty name would be nobody; take it out."
+            reason = "the list contains an empty name; remove it."
             raise origin.fault(("exempt", name), reason)

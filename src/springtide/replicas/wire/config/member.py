@@ -22,14 +22,23 @@ class EtcdEntry(Strict, frozen=True, kw_only=True):
     """Endpoints, credentials and key prefixes of etcd."""
 
     endpoints: tuple[str, ...]
+    """Client URLs."""
     prefix: str = "/atapp/hpa/"
+    """Key prefix of the status."""
     discovery: str = "/atapp/services/"
+    """Key prefix of the members."""
     type_id: int = 0
+    """Service type ID, for legacy members."""
     user: str = ""
+    """User name."""
     password_file: str = ""
+    """File with the password."""
     timeout: str = "5s"
+    """Request timeout."""
     member_ttl: str = "15s"
+    """Duration of a member's lease, in whole seconds."""
     confirm_interval: str = "20s"
+    """How often to confirm the status. Keep it below `metrics.statusMaxAge`."""
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
@@ -37,10 +46,15 @@ class KubernetesEntry(Strict, frozen=True, kw_only=True):
     """The Kubernetes store. The namespace and pod name come from the environment."""
 
     selector: str
+    """Label selector of the workload's pods."""
     kubeconfig: str = ""
+    """Kubeconfig file. Default: in-cluster."""
     context: str = ""
+    """Kubeconfig context."""
     port: int = 0
+    """Application port that peers connect to."""
     container: str = ""
+    """The member's container. If unset, any container restart counts as `member_lost`."""
 
 
 class StoreEntry(Strict, frozen=True, kw_only=True):
@@ -54,24 +68,30 @@ class ApplicationEntry(Strict, frozen=True, kw_only=True):
     """The application's URLs. Checks return `true` or `false`; events any 2xx status."""
 
     ready: str = ""
+    """URL of the ready check."""
     stateful: str = ""
+    """URL of the stateful check."""
     events: str = ""
+    """URL that receives events."""
     timeout: str = "5s"
+    """Request timeout."""
     token_file: str = ""
+    """File with the bearer token to send."""
     address: str = ""
+    """Address at which peers reach the application. Default: the pod's."""
 
 
 class ProcessEntry(Strict, frozen=True, kw_only=True):
-    """The admin and metrics listeners.
-
-    An HTTP preStop hook cannot reach a loopback listener. `prestop_on_metrics` serves it on the
-    metrics port, where any client that reaches the port can drain the member.
-    """
+    """The admin and metrics listeners."""
 
     bind_address: str = "127.0.0.1:9398"
+    """Address of the admin API."""
     metrics_bind_address: str = ":9399"
+    """Plain HTTP address for metrics and probes; empty disables it."""
     token_file: str = ""
+    """Bearer token of the admin API. Required unless it listens on loopback."""
     prestop_on_metrics: bool = False
+    """Serve `/hpa/prestop` on the metrics port for the kubelet. Any client can then drain."""
 
 
 class MemberSections(Protocol):
@@ -91,10 +111,10 @@ class MemberSections(Protocol):
 
 
 def check_member(entry: MemberSections, origin: Origin) -> None:
-    """Raise `InvalidDocument` for the first invalid section."""
+    """Raise `InvalidDocumentError` for the first invalid section."""
     store = entry.store
     if store is None or (store.etcd is None) == (store.kubernetes is None):
-        reason = "members need one place to meet; write either store.etcd or store.kubernetes."
+        reason = "exactly one store is required; set either store.etcd or store.kubernetes."
         raise origin.fault(("store",), reason)
     if store.etcd is not None:
         check_etcd(store.etcd, origin, ("store", "etcd"))
@@ -110,16 +130,18 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
 
 def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
     if not 1 <= len(entry.endpoints) <= ENDPOINTS_MAX:
-        reason = f"{len(entry.endpoints)} endpoints cannot be; write 1 to {ENDPOINTS_MAX}."
+        reason = f"expected 1 to {ENDPOINTS_MAX} endpoints, got {len(entry.endpoints)}."
         raise origin.fault((*path, "endpoints"), reason)
     for index, each in enumerate(entry.endpoints):
         _check_url(each, (*path, "endpoints", index), origin)
     for name, text in (("prefix", entry.prefix), ("discovery", entry.discovery)):
         if not text.startswith("/"):
-            raise origin.fault((*path, name), f'"{text}" is no key; begin it with a slash.')
+            raise origin.fault(
+                (*path, name), f'"{text}" is not a valid key prefix; start it with a slash.'
+            )
     if bool(entry.user) != bool(entry.password_file):
         missing = "passwordFile" if entry.user else "user"
-        raise origin.fault((*path, missing), "a user needs both a name and a password; write it.")
+        raise origin.fault((*path, missing), "user and passwordFile must be set together.")
     parse_ms(entry.timeout, origin, (*path, "timeout"), least_ms=TIMEOUT_MS_MIN)
     parse_whole_seconds_ms(entry.member_ttl, origin, (*path, "memberTtl"), least_ms=MEMBER_MS_MIN)
     path = (*path, "confirmInterval")
@@ -129,10 +151,12 @@ def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
 def _check_kubernetes(entry: KubernetesEntry, origin: Origin) -> None:
     path: FieldPath = ("store", "kubernetes")
     if not entry.selector:
-        reason = "without it the pods of others would be members; write the labels of the workload."
+        reason = "an empty selector matches every pod; use the workload's pod labels."
         raise origin.fault((*path, "selector"), reason)
     if not 0 <= entry.port <= PORT_MAX:
-        raise origin.fault((*path, "port"), f"{entry.port} is no port; write 0 to {PORT_MAX}.")
+        raise origin.fault(
+            (*path, "port"), f"{entry.port} is not a valid port; use 0 to {PORT_MAX}."
+        )
 
 
 def _check_application(entry: ApplicationEntry, origin: Origin) -> None:
@@ -151,8 +175,8 @@ def _check_process(entry: ProcessEntry, origin: Origin) -> None:
     if entry.token_file or host == "localhost" or _is_loopback(host):
         return
     reason = (
-        f"{entry.bind_address} is open to others, who could then order replicas; "
-        "listen on 127.0.0.1, or name a tokenFile."
+        f"{entry.bind_address} would expose manual overrides without authentication; listen on "
+        "127.0.0.1, or set tokenFile."
     )
     raise origin.fault(("process", "bindAddress"), reason)
 
@@ -167,5 +191,5 @@ def _is_loopback(host: str) -> bool:
 def _check_url(url: str, path: FieldPath, origin: Origin) -> None:
     parts = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
-        reason = f'"{url}" is no address; write it like http://127.0.0.1:8080/path.'
+        reason = f'"{url}" is not a valid URL; use the form http://127.0.0.1:8080/path.'
         raise origin.fault(path, reason)

@@ -1,0 +1,138 @@
+"""Node utilization, and the checks that precede a removal simulation."""
+
+from collections import defaultdict
+from functools import cached_property
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.engine.placement.classes import bound_amounts
+from springtide.engine.scaledown.drainability import is_long_terminating
+from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
+from springtide.engine.scaledown.results import UnremovableReason
+from springtide.engine.scheduler.dra.node_copy import slices_by_node
+from springtide.engine.templates.builder import is_node_ready
+from springtide.model.accelerators import accelerator_family, is_accelerator_driver
+from springtide.model.node import Node
+
+DISABLED_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
+
+_DELETION_S_MAX: Final = 300
+_DEVICE_DIMENSIONS: Final = ("memory", "cores", "slots")
+
+
+class Utilization(msgspec.Struct, frozen=True, order=True, gc=False):
+    """The requested fraction of a node's busiest resource. Where there are devices, only they count."""
+
+    fraction: float
+    resource: str
+    has_devices: bool = True
+
+
+class EligibilityChecker:
+    """Evaluates nodes before any pod is moved. `options` holds each group's effective options."""
+
+    def __init__(self, cluster: ScaleDownInput, options: ScaleDownOptions, now_s: float) -> None:
+        self._cluster = cluster
+        self._ledger = cluster.tables.ledger
+        self._defaults = options
+        self._now_s = now_s
+        self._accelerators = list(filter(accelerator_family, self._ledger.resources.names.values))
+        self.options = {name: options.for_group(each) for name, each in cluster.groups.items()}
+
+    def check(self, name: str) -> UnremovableReason | None:
+        """Return why the node is no candidate for removal, or None."""
+        node = self._ledger.nodes[self._ledger.rows[name]]
+        if name in self._cluster.deleting or self._has_recent_deletion_taint(node):
+            return UnremovableReason.BEING_DELETED
+        if node.annotations.get(DISABLED_ANNOTATION) == "true":
+            return UnremovableReason.DISABLED
+        options = self.options.get(self._cluster.group_of.get(name, ""))
+        if options is None:
+            return UnremovableReason.NOT_AUTOSCALED
+        used = self.utilization(name)
+        if used is None:
+            return UnremovableReason.NO_ALLOCATABLE
+        if not options.removes_unready and not is_node_ready(node):
+            return UnremovableReason.UNREADY_DISABLED
+        threshold = (
+            options.gpu_utilization_threshold if used.has_devices else options.utilization_threshold
+        )
+        return UnremovableReason.NOT_UNDERUTILIZED if used.fraction > threshold else None
+
+    def utilization(self, name: str) -> Utilization | None:
+        """Return the node's utilization, or None if it reports no CPU or memory."""
+        row = self._ledger.rows[name]
+        if devices := self._device_utilization.get(name):
+            return max(devices)
+        options = self.options.get(self._cluster.group_of.get(name, ""), self._defaults)
+        fractions = self._fractions(row, options)
+        if plain := [
+            Utilization(fractions[key], key) for key in self._accelerators if key in fractions
+        ]:
+            return max(plain)
+        if self._ledger.nodes[row].labels.get(options.gpu_label, "false") != "false":
+            return Utilization(0.0, "nvidia.com/gpu")
+        if CPU not in fractions or MEMORY not in fractions:
+            return None
+        return max(Utilization(fractions[key], key, has_devices=False) for key in (CPU, MEMORY))
+
+    def _fractions(self, row: int, options: ScaleDownOptions) -> dict[str, float]:
+        """Return the requested fraction of each resource that the node has."""
+        columns = self._ledger.resources
+        total, used = columns.allocatable[:, row].tolist(), columns.used[:, row].tolist()
+        shared = total.copy()
+        ignores_daemons, ignores_mirrors = options.ignores_daemon_sets, options.ignores_mirror_pods
+        for pod in self._cluster.evictable.residents.on(row):
+            is_overhead = (ignores_daemons and pod.is_daemon) or (ignores_mirrors and pod.is_mirror)
+            if is_overhead or (pod.deleted and is_long_terminating(pod, self._now_s)):
+                for resource, amount in bound_amounts(pod):
+                    index = columns.index(resource)
+                    used[index] -= amount
+                    shared[index] -= amount * is_overhead
+        return {
+            resource: used[index] / max(shared[index], 1)
+            for index, resource in enumerate(columns.names.values)
+            if total[index]
+        }
+
+    @cached_property
+    def _device_utilization(self) -> dict[str, list[Utilization]]:
+        """By node name: one entry per HAMi device family, and one for DRA accelerators."""
+        found = defaultdict(list)
+        for family, columns in self._ledger.devices.items():
+            rows = np.flatnonzero(columns.count[: self._ledger.count])
+            cells = (columns.memory_total, columns.cores_total, columns.slots_total)
+            totals = np.array([each[rows].sum(axis=1) for each in cells])
+            fractions = columns.used_sums[:, rows] / np.where(totals > 0, totals, np.inf)
+            for row, own in zip(rows.tolist(), fractions.T.tolist(), strict=True):
+                resource = f"{family} {_DEVICE_DIMENSIONS[own.index(max(own))]}"
+                found[self._ledger.names[row]].append(Utilization(max(own), resource))
+        objects = self._cluster.devices
+        claimed = {
+            (each.driver, each.pool, each.device)
+            for claim in objects.claims.values()
+            for each in (claim.allocation.devices if claim.allocation else ())
+            if not each.admin_access
+        }
+        for name, slices in slices_by_node(objects.slices.values()).items():
+            local = {
+                (each.driver, each.pool, device.name)
+                for each in slices
+                if is_accelerator_driver(each.driver)
+                for device in each.devices
+            }
+            if local:
+                found[name].append(Utilization(len(local & claimed) / len(local), "DRA devices"))
+        return found
+
+    def _has_recent_deletion_taint(self, node: Node) -> bool:
+        return any(
+            taint.key == DELETION_TAINT
+            and taint.value.isdecimal()
+            and self._now_s - float(taint.value) < _DELETION_S_MAX
+            for taint in node.taints
+        )
