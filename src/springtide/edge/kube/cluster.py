@@ -20,15 +20,25 @@ from springtide.edge.cluster.kinds import (
     WatchScope,
 )
 from springtide.edge.cluster.port import EventHandler, MetadataPatch
+from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.informer import Informer, InformerTiming
+from springtide.edge.kube.pagination import iter_pages
 from springtide.edge.kube.status_errors import object_error
-from springtide.edge.kube.transport import JSON, MERGE_PATCH, ApiRequest, ApiTransport
+from springtide.edge.kube.transport import (
+    JSON,
+    MERGE_PATCH,
+    ApiRequest,
+    ApiResponse,
+    ApiTransport,
+    Query,
+)
 from springtide.edge.kube.version_index import ObjectHeader
 from springtide.model.config_map import ConfigMap
 from springtide.model.event import KubeEvent
 from springtide.model.lease import Lease
 from springtide.model.node import Node
 from springtide.model.scale import WorkloadScale
+from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.config_maps import config_map_object, data_patch, decode_config_map
 from springtide.wire.k8s.events import event_object, event_patch
 from springtide.wire.k8s.leases import decode_lease, lease_object
@@ -226,6 +236,39 @@ class KubeCluster:
         what = f"the scale of {target}"
         response = await self._send("GET", f"{_path(target)}/scale", what=what)
         return _decode(decode_scale, response, what)
+
+    async def discover(self, resource: ApiResource) -> ApiResource | None:
+        """Return the resource with the version to use, or None if it is not served."""
+        versions = await ApiDiscovery(self._get, self._waiting.patience).versions(resource)
+        return replace(resource, versions=versions[:1]) if versions else None
+
+    async def list_objects(
+        self, resource: ApiResource, schema: type[T], scope: WatchScope = ALL_OBJECTS
+    ) -> list[T]:
+        """List objects. Unlike an informer's cache, the result includes every earlier write."""
+        path = resource.path(resource.versions[0], scope.namespace)
+        query = [("labelSelector", scope.labels), ("fieldSelector", scope.fields)]
+        decode = msgspec.json.Decoder(schema).decode
+        return [
+            _decode(decode, bytes(item), resource.name)
+            async for page, _ in iter_pages(self._get, path, query, patience=self._waiting.patience)
+            for item in msgspec.json.decode(page.items, type=list[msgspec.Raw])
+        ]
+
+    async def create(self, resource: ApiResource, body: Body, *, namespace: str = "") -> str:
+        """Create an object of any kind and return its name."""
+        path = resource.path(resource.versions[0], namespace)
+        response = await self._send("POST", path, body, what=resource.name)
+        return _decode(_WRITTEN.decode, response, resource.name).metadata.name
+
+    async def scale(self, target: ObjectRef, replicas: int) -> None:
+        """Set the replicas through the scale subresource."""
+        body = {"metadata": _preconditions(target), "spec": {"replicas": replicas}}
+        path = f"{_path(target)}/scale"
+        await self._send("PATCH", path, body, what=str(target), content_type=MERGE_PATCH)
+
+    async def _get(self, path: str, query: Query) -> ApiResponse:
+        return await self._transport.send(ApiRequest(method="GET", path=path, query=query))
 
     async def _send(
         self,

@@ -116,6 +116,11 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     return tuple(groups)
 
 
+def read_group(entry: GroupEntry, *, origin: Origin) -> NodeGroup:
+    """Validate a group that a cloud provider describes, or raise InvalidDocumentError."""
+    return _GroupReader(entry, origin, ()).group(())
+
+
 class _GroupReader:
     """Validates one group and converts it to a model record."""
 

@@ -1,0 +1,65 @@
+"""What the companion providers share: ownership marks, and protection from the other autoscaler."""
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from springtide.edge.cluster import (
+    NODES,
+    Cluster,
+    ConflictError,
+    MetadataPatch,
+    NotFoundError,
+    TypedResource,
+    node_ref,
+)
+from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
+from springtide.wire.providers.metadata import LiveObject
+
+OWNED_LABEL: Final = "springtide.io/capacity-request"
+"""On the placeholder pods and NodeClaims that we create."""
+GROUP_ANNOTATION: Final = "springtide.io/node-group"
+PROTECTION_ANNOTATION: Final = "springtide.io/protected-with"
+"""On a node: the key of the annotation that we added. Both are written and removed together."""
+
+_NODE: Final = TypedResource(NODES, msgspec.json.Decoder(LiveObject).decode)
+
+
+class CompanionGroup(msgspec.Struct, frozen=True):
+    """A group and the labels that identify its nodes."""
+
+    group: NodeGroup
+    labels: Mapping[str, str]
+
+
+def group_name(groups: Mapping[str, CompanionGroup], labels: Mapping[str, str]) -> str:
+    """Return the first group that these labels match, or an empty string."""
+    return next(
+        (name for name, each in groups.items() if each.labels.items() <= labels.items()), ""
+    )
+
+
+async def protect_nodes(
+    cluster: Cluster, key: str, nodes: Mapping[str, Node], names: Collection[str]
+) -> None:
+    """Set the annotation `key` on the named nodes, and remove it where we set it before."""
+    for name, node in list(nodes.items()):
+        if not _change(node.annotations, key, is_needed=name in names):
+            continue
+        # The cache may not show a user's own annotation yet. The next loop retries a conflict.
+        with suppress(ConflictError, NotFoundError):
+            current = (await cluster.read(_NODE, name)).metadata
+            if change := _change(current.annotations, key, is_needed=name in names):
+                target = node_ref(name, version=current.resource_version)
+                await cluster.patch(target, MetadataPatch(annotations=change))
+
+
+def _change(annotations: Mapping[str, str], key: str, *, is_needed: bool) -> dict[str, str | None]:
+    if is_needed and key not in annotations:
+        return {key: "true", PROTECTION_ANNOTATION: key}
+    if not is_needed and annotations.get(PROTECTION_ANNOTATION) == key:
+        return {key: None, PROTECTION_ANNOTATION: None}
+    return {}

@@ -1,0 +1,170 @@
+"""Requests nodes from Karpenter with NodeClaims. Karpenter launches, replaces and removes them."""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from springtide.base import quantity
+from springtide.edge.cluster import NotFoundError, ObjectRef
+from springtide.edge.kube import KubeCluster
+from springtide.edge.providers.checks import check_decrease, check_delete, check_increase
+from springtide.edge.providers.companion import (
+    GROUP_ANNOTATION,
+    OWNED_LABEL,
+    PROTECTION_ANNOTATION,
+    CompanionGroup,
+    group_name,
+    protect_nodes,
+)
+from springtide.model.node import Node
+from springtide.model.node_labels import KARPENTER_POOL
+from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
+from springtide.wire.k8s.api_resources import ApiResource
+from springtide.wire.origin import Origin
+from springtide.wire.pools.karpenter import read_node_pool
+from springtide.wire.providers.karpenter import NodeClaim, claim_object, unlaunched_id
+
+DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
+_INITIALIZED: Final = "karpenter.sh/initialized"
+_POOLS: Final = ApiResource(kind="NodePool", plural="nodepools", group="karpenter.sh")
+_CLAIMS: Final = ApiResource(kind="NodeClaim", plural="nodeclaims", group="karpenter.sh")
+_WITHDRAWN: Final = ScaleUpFailure(
+    code="InsufficientCapacity",
+    message="Karpenter deleted the NodeClaim: no capacity, or its node class is not ready",
+    is_out_of_resources=True,
+)
+
+
+class KarpenterProvider:
+    """A group is one instance type of a NodePool, and its target is the number of its claims."""
+
+    def __init__(
+        self,
+        cluster: KubeCluster,
+        groups: Mapping[str, CompanionGroup],
+        warn: Callable[[str], None],
+    ) -> None:
+        self._cluster = cluster
+        self._groups = groups
+        self._warn = warn
+        self._pools: dict[str, Any] = {}
+        self._claims: dict[str, list[NodeClaim]] = {}
+        self._launching: dict[str, str] = {}
+        """The group of each of our unlaunched claims. On a stock-out, a claim just disappears."""
+
+    async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
+        await self._refresh()
+        return [self._group(name) for name in self._groups]
+
+    async def increase_size(self, group: ProviderGroup, count: int) -> None:
+        # Another group of the same pool may have used up its limits in this loop.
+        await self._refresh()
+        check_increase(self._group(group.name), count)
+        labels = self._groups[group.name].labels
+        body = claim_object(self._pools[labels[KARPENTER_POOL]], labels)
+        body["metadata"]["labels"][OWNED_LABEL] = "true"
+        annotations = body["metadata"]["annotations"]
+        annotations[GROUP_ANNOTATION] = group.name
+        if DO_NOT_DISRUPT not in annotations:
+            # The node inherits these, so it is not removed as empty while its driver starts.
+            annotations |= {DO_NOT_DISRUPT: "true", PROTECTION_ANNOTATION: DO_NOT_DISRUPT}
+        for _ in range(count):
+            self._launching[unlaunched_id(await self._cluster.create(_CLAIMS, body))] = group.name
+
+    async def decrease_target(self, group: ProviderGroup, count: int) -> None:
+        """Always fails, because every claim is an instance."""
+        check_decrease(group, count)
+
+    async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
+        """Delete our own claims. Karpenter cleans up the others."""
+        check_delete(group, ids)
+        for claim in self._claims[group.name]:
+            if claim.instance.id in ids and OWNED_LABEL in (metadata := claim.metadata).labels:
+                with suppress(NotFoundError):
+                    target = ObjectRef(resource=_CLAIMS, name=metadata.name, uid=metadata.uid)
+                    await self._cluster.delete(target)
+        for each in ids:
+            self._launching.pop(each, None)
+
+    async def protect(self, nodes: Mapping[str, Node], names: Collection[str]) -> None:
+        # A node can join before its claim has the provider ID that makes it a member of a group.
+        joining = {
+            name
+            for name, node in nodes.items()
+            if PROTECTION_ANNOTATION in node.annotations and _INITIALIZED not in node.labels
+        }
+        await protect_nodes(self._cluster, DO_NOT_DISRUPT, nodes, joining.union(names))
+
+    async def _refresh(self) -> None:
+        pools = await self._cluster.list_objects(_POOLS, dict)
+        self._pools = {each["metadata"]["name"]: each for each in pools}
+        self._claims = defaultdict(list)
+        for claim in await self._cluster.list_objects(_CLAIMS, NodeClaim):
+            metadata = claim.metadata
+            if claim.status.provider_id:
+                self._launching.pop(unlaunched_id(metadata.name), None)
+            name = metadata.annotations.get(GROUP_ANNOTATION, "")
+            if name not in self._groups:
+                name = group_name(self._groups, metadata.labels)
+            self._claims[name].append(claim)
+
+    def _group(self, name: str) -> ProviderGroup:
+        instances = {each.id: each for each in (claim.instance for claim in self._claims[name])}
+        alive = {key for key, each in instances.items() if each.state is not InstanceState.DELETING}
+        for key, owner in self._launching.items():
+            if owner == name and key not in alive:
+                instances[key] = Instance(id=key, state=InstanceState.CREATING, failure=_WITHDRAWN)
+                alive.add(key)
+        group = self._groups[name].group
+        return ProviderGroup(
+            group=replace(group, max_size=min(group.max_size, len(alive) + self._headroom(name))),
+            target=len(alive),
+            instances=tuple(instances.values()),
+        )
+
+    def _headroom(self, name: str) -> int:
+        """Return how many more nodes the pool allows. Karpenter checks only its own claims."""
+        group = self._groups[name]
+        pool_name = group.labels[KARPENTER_POOL]
+        if problem := _pool_problem(self._pools.get(pool_name), group.labels):
+            self._warn(f"Group {name} is not scaled up: NodePool {pool_name} {problem}.")
+            return 0
+        limits = _nanos(self._pools[pool_name]["spec"].get("limits", {}))
+        used: Counter[str] = Counter()
+        for owner, claims in self._claims.items() if limits else ():
+            typical = self._node_size(owner)
+            for claim in claims:
+                if claim.metadata.labels.get(KARPENTER_POOL) == pool_name:
+                    used.update(typical | _nanos(claim.status.capacity))
+        size = self._node_size(name)
+        counts = (max(0, limits[key] - used[key]) // size[key] for key in limits if size.get(key))
+        return min(counts, default=group.group.max_size)
+
+    def _node_size(self, name: str) -> dict[str, int]:
+        size = _nanos({"nodes": 1})
+        if name in self._groups:
+            if template := self._groups[name].group.template:
+                size |= {key: amount.nano for key, amount in template.capacity}
+            launched = filter(None, (each.status.capacity for each in self._claims[name]))
+            size |= _nanos(next(launched, {}))
+        return size
+
+
+def _pool_problem(pool: Mapping[str, Any] | None, labels: Mapping[str, str]) -> str:
+    if pool is None or pool["metadata"].get("deletionTimestamp"):
+        return "does not exist"
+    spec = read_node_pool(pool, Origin(source=f"NodePool/{labels[KARPENTER_POOL]}"))
+    if spec.max_size is not None:
+        return "has a fixed number of replicas"
+    for key, value in labels.items():
+        is_allowed = all(each.matches(labels) for each in spec.requirements if each.key == key)
+        if not is_allowed or spec.template.labels.get(key, value) != value:
+            return f"does not allow {key}={value}"
+    return ""
+
+
+def _nanos(amounts: Mapping[str, str | int]) -> dict[str, int]:
+    return {key: quantity.from_json(each).nano for key, each in amounts.items()}

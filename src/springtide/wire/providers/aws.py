@@ -1,0 +1,111 @@
+"""Reads an EC2 Auto Scaling group with Cluster Autoscaler's node template tags."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from springtide.model.node_labels import ARCH, EKS_POOL, INSTANCE_TYPE, OS, REGION, ZONE
+from springtide.model.provider import Instance, InstanceState, ProviderGroup
+from springtide.wire import catalog, strict
+from springtide.wire.config.nodegroups import TaintEntry, TemplateEntry
+from springtide.wire.origin import Origin
+from springtide.wire.pools.spec import taint_fields
+from springtide.wire.providers.groups import describe_group, read_options, with_prefix
+
+_TEMPLATE: Final = "k8s.io/cluster-autoscaler/node-template/"
+# Instances in other states, such as Standby, do not count toward the desired capacity.
+_STATES: Final = {
+    "Pending": InstanceState.CREATING,
+    "InService": InstanceState.RUNNING,
+    "Quarantined": InstanceState.RUNNING,
+    "Terminating": InstanceState.DELETING,
+    "Terminated": InstanceState.DELETING,
+}
+
+
+class _Tag(msgspec.Struct, frozen=True, rename="pascal"):
+    key: str
+    value: str = ""
+
+
+class _Instance(msgspec.Struct, frozen=True, rename="pascal"):
+    instance_id: str
+    availability_zone: str
+    lifecycle_state: str
+
+
+class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=True):
+    """An item of a DescribeAutoScalingGroups response."""
+
+    name: str = msgspec.field(name="AutoScalingGroupName")
+    min_size: int
+    max_size: int
+    desired_capacity: int
+    desired_capacity_type: str = "units"
+    availability_zones: tuple[str, ...] = ()
+    launch_configuration_name: str = ""
+    launch_template: dict[str, str] = {}
+    mixed_instances_policy: dict[str, Any] = {}
+    instances: tuple[_Instance, ...] = ()
+    tags: tuple[_Tag, ...] = ()
+
+    @property
+    def overrides(self) -> list[dict[str, Any]]:
+        """Return the instance types of the mixed instances policy."""
+        return list(self.mixed_instances_policy.get("LaunchTemplate", {}).get("Overrides", ()))
+
+    @property
+    def members(self) -> tuple[Instance, ...]:
+        """Return the instances under their Kubernetes provider IDs."""
+        return tuple(
+            Instance(id=f"aws:///{each.availability_zone}/{each.instance_id}", state=state)
+            for each in self.instances
+            if (state := _STATES.get(each.lifecycle_state.partition(":")[0]))
+        )
+
+    @property
+    def unlaunched(self) -> int:
+        """Return the part of the desired capacity that has no instance."""
+        alive = sum(each.state is not InstanceState.DELETING for each in self.members)
+        return max(0, self.desired_capacity - alive)
+
+
+def to_group(
+    asg: AutoScalingGroup, instance_type: str, region: str, warn: Callable[[str], None]
+) -> ProviderGroup:
+    """Convert a group, or raise InvalidDocumentError."""
+    origin, tags = Origin(source=asg.name), {each.key: each.value for each in asg.tags}
+    weights = {each.get("WeightedCapacity") or "1" for each in asg.overrides}
+    if asg.desired_capacity_type != "units" or weights - {"1"}:
+        raise origin.fault((), "its capacity is not an instance count; remove the weights.")
+    zone = next(iter(asg.availability_zones), "")
+    defaults = {
+        ARCH: "" if instance_type in catalog.instance_types() else "amd64",
+        OS: "linux",
+        INSTANCE_TYPE: instance_type,
+        REGION: region,
+        ZONE: zone,
+        "topology.ebs.csi.aws.com/zone": zone,
+        EKS_POOL: tags.get("eks:nodegroup-name", ""),
+    }
+    template = TemplateEntry(
+        labels={key: each for key, each in defaults.items() if each}
+        | with_prefix(tags, f"{_TEMPLATE}label/"),
+        taints=tuple(
+            strict.read(
+                taint_fields(key, text),
+                TaintEntry,
+                origin=Origin(source=f"{asg.name}: {_TEMPLATE}taint/{key}"),
+            )
+            for key, text in with_prefix(tags, f"{_TEMPLATE}taint/").items()
+        ),
+        capacity={**with_prefix(tags, f"{_TEMPLATE}resources/")},
+    )
+    sizes = asg.min_size, asg.max_size
+    return ProviderGroup(
+        group=describe_group(asg.name, sizes, template, instance_type=instance_type),
+        target=asg.desired_capacity,
+        instances=asg.members,
+        options=read_options(asg.name, tags, f"{_TEMPLATE}autoscaling-options/", warn),
+    )

@@ -1,0 +1,108 @@
+"""Reads the live state of Cluster API's MachineDeployments, MachinePools and Machines."""
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
+from springtide.wire.pools.spec import PoolSpec, Schema
+from springtide.wire.providers.groups import describe_group, read_options
+from springtide.wire.providers.metadata import LiveObject
+
+PREFIX: Final = "cluster.x-k8s.io/"
+MAX_SIZE: Final = f"{PREFIX}cluster-api-autoscaler-node-group-max-size"
+DELETE_MACHINE: Final = f"{PREFIX}delete-machine"
+OUR_MARK: Final = "springtide"
+_OWNER_LABELS: Final = {"MachineDeployment": "deployment-name", "MachinePool": "pool-name"}
+
+
+class _MachineSpec(Schema, frozen=True):
+    provider_id: str = msgspec.field(default="", name="providerID")
+
+
+class _MachineStatus(Schema, frozen=True):
+    node_ref: dict[str, str] | None = None
+    failure_message: str = ""
+    deprecated: dict[str, Any] = msgspec.field(default_factory=dict)
+
+
+class Machine(LiveObject, frozen=True):
+    """A Machine of v1beta1 or v1beta2."""
+
+    spec: _MachineSpec = _MachineSpec()
+    status: _MachineStatus = _MachineStatus()
+
+    @property
+    def id(self) -> str:
+        """Return the provider ID, or a substitute until the infrastructure assigns one."""
+        return self.spec.provider_id or f"machine://{self.metadata.namespace}/{self.metadata.name}"
+
+    @property
+    def group(self) -> str:
+        """Return the name of the node group, or an empty string."""
+        for kind, label in _OWNER_LABELS.items():
+            if name := self.metadata.labels.get(PREFIX + label):
+                return f"{kind}/{self.metadata.namespace}/{name}"
+        return ""
+
+    @property
+    def is_marked(self) -> bool:
+        """Return whether we have selected this Machine for deletion."""
+        return self.metadata.annotations.get(DELETE_MACHINE) == OUR_MARK
+
+
+class _ScalableSpec(Schema, frozen=True):
+    cluster_name: str = ""
+    replicas: int = 0
+    paused: bool = False
+
+
+class Scalable(LiveObject, frozen=True):
+    """A MachineDeployment, a MachinePool, or the Scale of either."""
+
+    spec: _ScalableSpec = _ScalableSpec()
+
+
+def to_group(
+    scalable: Scalable, pool: PoolSpec, machines: Sequence[Machine], warn: Callable[[str], None]
+) -> ProviderGroup:
+    """Convert a group, or raise InvalidDocumentError."""
+    name, target, annotations = pool.owner, scalable.spec.replicas, scalable.metadata.annotations
+    group = describe_group(
+        name,
+        (pool.min_size, pool.max_size or 0),
+        pool.template,
+        instance_type=pool.requirements[0].values[0] if pool.uses_catalog else "",
+    )
+    alive = [each for each in machines if not each.metadata.deletion_timestamp]
+    # A mark without a lower replica count is left over from a crash.
+    leaving = [each.id for each in alive if each.is_marked][: max(0, len(alive) - target)]
+    instances = [_instance(each, is_leaving=each.id in leaving) for each in machines]
+    bare = sorted(pool.provider_ids - {each.id for each in machines})
+    if bare and not machines:
+        warn(f"{name} is not scaled down: without Machines, no instance can be selected.")
+    is_rolling = len({each.metadata.labels.get(f"{PREFIX}set-name") for each in alive}) > 1
+    if scalable.spec.paused or f"{PREFIX}paused" in annotations:
+        group = replace(group, min_size=target, max_size=target)
+    elif bare or is_rolling:
+        # Cluster API might remove another machine than the drained one.
+        group = replace(group, min_size=max(target, group.min_size))
+    return ProviderGroup(
+        group=group,
+        target=target,
+        instances=(*instances, *(Instance(id=each) for each in bare)),
+        options=read_options(name, annotations, f"{PREFIX}autoscaling-options-", warn),
+    )
+
+
+def _instance(machine: Machine, *, is_leaving: bool) -> Instance:
+    status = machine.status
+    if is_leaving or machine.metadata.deletion_timestamp:
+        return Instance(id=machine.id, state=InstanceState.DELETING)
+    if status.node_ref:
+        return Instance(id=machine.id)
+    message = status.failure_message or status.deprecated.get("v1beta1", {}).get("failureMessage")
+    failure = ScaleUpFailure(code="ProvisioningFailed", message=message) if message else None
+    return Instance(id=machine.id, state=InstanceState.CREATING, failure=failure)

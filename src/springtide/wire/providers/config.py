@@ -1,0 +1,37 @@
+"""The `--cloud-config` files of the providers."""
+
+import msgspec
+
+from springtide.wire.config.sections import Strict
+
+
+class GrpcConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Cluster Autoscaler's file for externalgrpc. `cert`, `key` and `cacert` are PEM file paths."""
+
+    address: str
+    cert: str = ""
+    key: str = ""
+    cacert: str = ""
+    grpc_timeout: str = "5s"
+
+
+class KwokFaults(Strict, frozen=True, kw_only=True):
+    """Simulated faults of one group. Its nodes register `profile` instead of the planned one."""
+
+    registration_delay: str = ""
+    profile: str = ""
+    out_of_stock: bool = False
+
+
+class KwokConfig(Strict, frozen=True):
+    """How long the simulated device plugins take to start, and faults by group name."""
+
+    registration_delay: str = "2s"
+    groups: dict[str, KwokFaults] = msgspec.field(default_factory=dict)
+
+
+class PlaceholderConfig(Strict, frozen=True):
+    """The variable parts of a placeholder pod."""
+
+    image: str = "registry.k8s.io/pause:3.10"
+    priority_class_name: str = ""

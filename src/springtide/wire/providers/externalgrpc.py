@@ -1,0 +1,155 @@
+"""The messages of Cluster Autoscaler's externalgrpc protocol, limited to the fields that we use.
+
+They are declared at run time, which avoids generated code for the whole Kubernetes API and works
+with any protobuf version. Fields named `legacy...` are those of older servers.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from google.protobuf import descriptor_pb2, message_factory
+from msgspec.structs import replace
+
+from springtide.base.durations import SECOND_NS
+from springtide.model.node import HOSTNAME_LABEL
+from springtide.model.node_group import NodeGroup
+from springtide.model.provider import GroupOptions, Instance, InstanceState, ScaleUpFailure
+from springtide.wire.config.nodegroups import TaintEntry, TemplateEntry
+from springtide.wire.providers.groups import describe_group
+
+SERVICE: Final = "clusterautoscaler.cloudprovider.v1.externalgrpc.CloudProvider"
+
+# The number and type of each field. On the wire, a map is a repeated key-value message.
+_FIELDS: Final[Mapping[str, Mapping[str, tuple[int, str]]]] = {
+    "Empty": {},
+    "GroupId": {"id": (1, "string")},
+    "Group": {"id": (1, "string"), "minSize": (2, "int32"), "maxSize": (3, "int32")},
+    "Groups": {"nodeGroups": (1, "Group[]")},
+    "Target": {"targetSize": (1, "int32")},
+    "Resize": {"delta": (1, "int32"), "id": (2, "string")},
+    "Pair": {"key": (1, "string"), "value": (2, "string")},
+    "NodeRef": {
+        "providerID": (1, "string"),
+        "name": (2, "string"),
+        "labels": (3, "Pair[]"),
+        "annotations": (4, "Pair[]"),
+    },
+    "Delete": {"nodes": (1, "NodeRef[]"), "id": (2, "string")},
+    "Error": {"code": (1, "string"), "message": (2, "string"), "errorClass": (3, "int32")},
+    "Status": {"state": (1, "int32"), "error": (2, "Error")},
+    "Instance": {"id": (1, "string"), "status": (2, "Status")},
+    "Instances": {"instances": (1, "Instance[]")},
+    "Duration": {"seconds": (1, "int64")},
+    "LegacyDuration": {"nanoseconds": (1, "int64")},
+    "Options": {
+        "utilization": (1, "double"),
+        "gpuUtilization": (2, "double"),
+        "legacyUnneeded": (3, "LegacyDuration"),
+        "legacyUnready": (4, "LegacyDuration"),
+        "legacyProvision": (5, "LegacyDuration"),
+        "zeroOrMax": (6, "bool"),
+        "ignoreDaemonSets": (7, "bool"),
+        "unneeded": (8, "Duration"),
+        "unready": (9, "Duration"),
+        "provision": (10, "Duration"),
+    },
+    "OptionsRequest": {"id": (1, "string"), "defaults": (2, "Options")},
+    "OptionsResponse": {"options": (1, "Options")},
+    "Template": {"legacyNode": (1, "Node"), "node": (2, "Node")},
+    "Node": {"metadata": (1, "Metadata"), "spec": (2, "NodeSpec"), "status": (3, "NodeStatus")},
+    "Metadata": {"labels": (11, "Pair[]"), "annotations": (12, "Pair[]")},
+    "NodeSpec": {"taints": (5, "Taint[]")},
+    "Taint": {"key": (1, "string"), "value": (2, "string"), "effect": (3, "string")},
+    "NodeStatus": {"capacity": (1, "Resource[]"), "allocatable": (2, "Resource[]")},
+    "Resource": {"key": (1, "string"), "value": (2, "Quantity")},
+    "Quantity": {"text": (1, "string")},
+}
+_STATES: Final = {2: InstanceState.CREATING, 3: InstanceState.DELETING}
+_OUT_OF_RESOURCES: Final = 1
+
+UNSET_OPTIONS: Final[Mapping[str, Mapping[str, int]]] = {
+    name: {} for name, (_, kind) in _FIELDS["Options"].items() if kind.endswith("Duration")
+}
+"""Zero defaults, so that a response holds only overrides. Go servers dereference each duration."""
+
+
+def _message_classes() -> Any:
+    file = descriptor_pb2.FileDescriptorProto(name="externalgrpc.proto", syntax="proto3")
+    for message, fields in _FIELDS.items():
+        declared = file.message_type.add(name=message)
+        for name, (number, text) in fields.items():
+            kind = text.removesuffix("[]")
+            declared.field.add(
+                name=name,
+                number=number,
+                label="LABEL_OPTIONAL" if kind == text else "LABEL_REPEATED",
+                type="TYPE_MESSAGE" if kind in _FIELDS else f"TYPE_{kind.upper()}",
+                type_name=f".{kind}" if kind in _FIELDS else None,
+            )
+    return message_factory.GetMessages([file])
+
+
+_CLASSES: Final = _message_classes()
+METHODS: Final = {
+    method: (_CLASSES[request], _CLASSES[response])
+    for method, request, response in (
+        ("Refresh", "Empty", "Empty"),
+        ("NodeGroups", "Empty", "Groups"),
+        ("NodeGroupTargetSize", "GroupId", "Target"),
+        ("NodeGroupNodes", "GroupId", "Instances"),
+        ("NodeGroupTemplateNodeInfo", "GroupId", "Template"),
+        ("NodeGroupGetOptions", "OptionsRequest", "OptionsResponse"),
+        ("NodeGroupIncreaseSize", "Resize", "Empty"),
+        ("NodeGroupDecreaseTargetSize", "Resize", "Empty"),
+        ("NodeGroupDeleteNodes", "Delete", "Empty"),
+    )
+}
+"""The request and response class of each method."""
+
+
+def to_group(group: Any, template: Any, options: Any) -> NodeGroup:
+    """Convert a `Group` with its `Template` and `Options`, or raise InvalidDocumentError."""
+    node = template.node if template.HasField("node") else template.legacyNode
+    entry = TemplateEntry(
+        # Servers invent a new hostname for every response.
+        labels={
+            each.key: each.value for each in node.metadata.labels if each.key != HOSTNAME_LABEL
+        },
+        annotations={each.key: each.value for each in node.metadata.annotations},
+        taints=tuple(
+            TaintEntry(key=each.key, value=each.value, effect=each.effect)
+            for each in node.spec.taints
+        ),
+        capacity={each.key: each.value.text for each in node.status.capacity},
+        allocatable={each.key: each.value.text for each in node.status.allocatable},
+    )
+    described = describe_group(group.id, (group.minSize, group.maxSize), entry)
+    return replace(described, is_zero_or_max=options.zeroOrMax)
+
+
+def to_options(options: Any) -> GroupOptions:
+    """Convert `Options`, where zero means unset."""
+
+    def seconds(current: Any, legacy: Any) -> float | None:
+        return float(current.seconds or legacy.nanoseconds / SECOND_NS) or None
+
+    return GroupOptions(
+        utilization_threshold=options.utilization or None,
+        gpu_utilization_threshold=options.gpuUtilization or None,
+        ignores_daemon_sets=options.ignoreDaemonSets or None,
+        unneeded_s=seconds(options.unneeded, options.legacyUnneeded),
+        unready_s=seconds(options.unready, options.legacyUnready),
+        provision_s=seconds(options.provision, options.legacyProvision),
+    )
+
+
+def to_instance(instance: Any) -> Instance:
+    """Convert an `Instance`."""
+    error = instance.status.error
+    failure = ScaleUpFailure(
+        code=error.code,
+        message=error.message,
+        is_out_of_resources=error.errorClass == _OUT_OF_RESOURCES,
+    )
+    state = _STATES.get(instance.status.state, InstanceState.RUNNING)
+    return Instance(id=instance.id, state=state, failure=failure if error.code else None)

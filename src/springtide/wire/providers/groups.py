@@ -1,0 +1,80 @@
+"""Templates and per-group options, which all providers spell as Cluster Autoscaler does."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from springtide.base.annotations import TRUE_VALUES
+from springtide.base.durations import SECOND_NS, parse_duration_ns
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.model.node_group import NodeGroup
+from springtide.model.provider import GroupOptions
+from springtide.wire import catalog
+from springtide.wire.config.nodegroups import GroupEntry, TemplateEntry, read_group
+from springtide.wire.origin import Origin
+
+
+def describe_group(
+    name: str, sizes: tuple[int, int], template: TemplateEntry, *, instance_type: str = ""
+) -> NodeGroup:
+    """Return a group, with a template only if the size of its nodes is known."""
+    known = instance_type if instance_type and instance_type in catalog.instance_types() else ""
+    entry = GroupEntry(
+        name=name, min_size=sizes[0], max_size=sizes[1], template=template, instance_type=known
+    )
+    group = read_group(entry, origin=Origin(source=name))
+    is_complete = known or {CPU, MEMORY} <= {*template.capacity, *template.allocatable}
+    return group if is_complete else replace(group, template=None)
+
+
+def with_prefix(values: Mapping[str, str], prefix: str) -> dict[str, str]:
+    """Return the tags or annotations that start with a prefix, without it."""
+    return {key[len(prefix) :]: each for key, each in values.items() if key.startswith(prefix)}
+
+
+def parse_seconds(text: str) -> float:
+    """Parse a Go duration that is not negative, or raise ValueError."""
+    if (nanoseconds := parse_duration_ns(text)) < 0:
+        raise ValueError(text)
+    return nanoseconds / SECOND_NS
+
+
+def _fraction(text: str) -> float:
+    if not 0 <= float(text) <= 1:
+        raise ValueError(text)
+    return float(text)
+
+
+def _boolean(text: str) -> bool:
+    if text not in TRUE_VALUES and text.lower() not in {"0", "f", "false"}:
+        raise ValueError(text)
+    return text in TRUE_VALUES
+
+
+_OPTIONS: Final[Mapping[str, tuple[str, Callable[[str], Any], str]]] = {
+    "scaledownutilizationthreshold": ("utilization_threshold", _fraction, "0.5"),
+    "scaledowngpuutilizationthreshold": ("gpu_utilization_threshold", _fraction, "0.5"),
+    "ignoredaemonsetsutilization": ("ignores_daemon_sets", _boolean, "true"),
+    "scaledownunneededtime": ("unneeded_s", parse_seconds, "10m"),
+    "scaledownunreadytime": ("unready_s", parse_seconds, "20m"),
+    "maxnodeprovisiontime": ("provision_s", parse_seconds, "15m"),
+}
+
+
+def read_options(
+    group: str, values: Mapping[str, str], prefix: str, warn: Callable[[str], None]
+) -> GroupOptions:
+    """Read a group's overrides of the flags, or raise InvalidDocumentError."""
+    found = {}
+    for key, text in with_prefix(values, prefix).items():
+        if key not in _OPTIONS:
+            warn(f"{group}: {prefix}{key} is ignored. Supported options: {', '.join(_OPTIONS)}.")
+            continue
+        field, parse, example = _OPTIONS[key]
+        try:
+            found[field] = parse(text)
+        except ValueError as error:
+            reason = f'{prefix}{key} is "{text}"; use a value such as {example}.'
+            raise Origin(source=group).fault((), reason) from error
+    return GroupOptions(**found)
