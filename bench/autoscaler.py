@@ -17,7 +17,6 @@ from typing import Any
 
 import msgspec
 from msgspec.structs import replace
-from springtide.engine.scaledown import ScaleDownOptions
 
 from bench import clusters
 from bench.figure import Figure
@@ -28,6 +27,7 @@ from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.kube.transport import ApiRequest, ApiResponse
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.edge.peak_memory import peak_mib
+from springtide.engine.scaledown import ScaleDownOptions
 from springtide.model.node_group import NodeGroup
 from springtide.model.provider import Instance, ProviderGroup
 from springtide.runtime.service import freeze_heap_after
@@ -139,6 +139,7 @@ class _World:
         cluster = KubeCluster(self, waiting=InformerTiming(clock=clock, rng=rng))
         informers = ClusterInformers(cluster, log=log)
         self._watching = asyncio.create_task(informers.run())
+        self._watching.add_done_callback(lambda _: informers.synced.set())
         await freeze_heap_after(informers.synced)
         informers.flush().sync()
         context = AutoscalerContext(
@@ -163,7 +164,9 @@ class _World:
         name = request.path.rpartition("/")[2]
         token = items[-1]["metadata"]["name"] if items else ""
         metadata = {"name": name, "uid": name, "resourceVersion": "1", "continue": token}
-        body = {"metadata": metadata, "items": items, "data": {"status": "{}"}}
+        body = {"kind": "List", "metadata": metadata, "items": items, "data": {"status": "{}"}}
+        if not request.query:
+            del body["kind"]
         return ApiResponse(status=200, body=msgspec.json.encode(body))
 
     @asynccontextmanager

@@ -84,7 +84,7 @@ class ClusterCache:
         objects = replace(objects, has_all_kinds=True)
         if objects == self.objects:
             return
-        is_reconfigured = objects.device_config != self.objects.device_config
+        is_reconfigured = _family_inputs(objects) != _family_inputs(self.objects)
         if is_reconfigured:
             self.families = self._families_of(objects)
             self.registered = {name: self._devices_of(node) for name, node in self.nodes.items()}
@@ -323,3 +323,9 @@ class ClusterCache:
             presence=None if keys is None else to_indexed_pod(pod, keys),
             charges=charges_of(pod, self.families, quotas=self._ledger.quotas),
         )
+
+
+def _family_inputs(objects: DecodedInput) -> object:
+    """Return what the device families are built from."""
+    vendors = {name for profile in objects.profiles for name, _ in profile.devices}
+    return objects.device_config, objects.scheduler and objects.scheduler.configuration, vendors

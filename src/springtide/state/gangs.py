@@ -10,7 +10,14 @@ from typing import Final
 
 import msgspec
 
-from springtide.model.gang import VOLCANO_GENERATED_PREFIX, Gang, GangApi, GangMember, GangTask, PodGroup
+from springtide.model.gang import (
+    VOLCANO_GENERATED_PREFIX,
+    Gang,
+    GangApi,
+    GangMember,
+    GangTask,
+    PodGroup,
+)
 from springtide.model.pod import GangLink, Pod
 from springtide.model.problem import InputProblem
 from springtide.wire.k8s.gang_links import (

@@ -42,7 +42,7 @@ def without_stale_registrations(node: Node, families: Mapping[str, DeviceFamily]
         kind.annotations[0]
         for family in families.values()
         for kind in family.registrations()
-        if kind.annotations[0] in node.annotations and is_down(kind, node, now_s=inf)
+        if is_down(kind, node, now_s=inf) and kind.annotations[0] in node.annotations
     }
     if not stale:
         return node

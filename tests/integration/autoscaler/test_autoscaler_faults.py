@@ -8,11 +8,11 @@ import random
 from math import inf
 
 import pytest
-from springtide.engine.scaledown import ScaleDownOptions
 
 from springtide.edge.cluster import ApiServerError
 from springtide.edge.providers.port import ProviderError
 from springtide.engine.autoscaler.registry import RegistryOptions
+from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
 from tests.support.fakes.cloud import Pool

@@ -3,7 +3,10 @@
 import pytest
 
 from springtide.apps.autoscaler.settings import DrainOptions
-from tests.support.fakes.cloud import Pool
+from springtide.edge.cluster import ForbiddenError
+from springtide.model.provider import InstanceState
+from tests.support.builders.gpu_clusters import plain_node
+from tests.support.fakes.cloud import STOCK_OUT, Pool
 from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster, in_virtual_time
 
 
@@ -123,3 +126,55 @@ async def test_companion_mode_protects_nodes_and_removes_none():
 
     assert set(protected) == {1}
     assert (cluster.cloud.calls, cluster.tainted) == ([], set())
+
+
+@in_virtual_time
+async def test_a_node_that_outlives_its_instance_keeps_its_taint():
+    cluster = await draining()
+    node = cluster.store.read(NODE_KIND, "", min(cluster.tainted))
+    await cluster.run(60)
+    cluster.store.create(NODE_KIND, "", node)
+    cluster.process.cancel()
+    cluster.start()
+
+    await cluster.run(400)
+
+    assert (cluster.cloud.calls, cluster.tainted) == ([("a", -1)], {node["metadata"]["name"]})
+
+
+@pytest.mark.parametrize("trouble", ["other format", "no ID", "devices lost", "reported as failed"])
+@in_virtual_time
+async def test_a_node_with_pods_is_never_deleted_as_unregistered(trouble):
+    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
+    cluster.deploy("web", 1)
+    await cluster.run(5)
+    if trouble == "reported as failed":
+        vars(cluster.cloud.pools["a"].machines["a-1"]).update(
+            state=InstanceState.CREATING, failure=STOCK_OUT
+        )
+    else:
+        provider_id = {"other format": "cloud://zone/A-1", "no ID": ""}.get(trouble, "a-1")
+        cluster.store.replace(
+            NODE_KIND, "", plain_node("a-1") | {"spec": {"providerID": provider_id}}
+        )
+    cluster.start()
+
+    await cluster.run(2000)
+
+    assert not cluster.cloud.calls
+
+
+@in_virtual_time
+async def test_a_taint_that_cannot_be_removed_does_not_stop_scale_ups():
+    async def forbid(*_):
+        raise ForbiddenError("denied by a webhook")
+
+    cluster = await draining()
+    cluster.cluster.untaint = forbid
+    cluster.process.cancel()
+    cluster.deploy("big", 1, 20000)
+    cluster.start()
+
+    await cluster.run(40)
+
+    assert cluster.cloud.calls == [("a", 1)]

@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import json
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from functools import wraps
 
@@ -116,7 +117,10 @@ class AutoscaledCluster:
         """Start an autoscaler process. Cancelling the result kills it."""
 
         async def inline(function):
-            return function()
+            if not informers.keeps_raws:
+                return function()
+            with ThreadPoolExecutor(1) as pool:  # Extender calls run their own event loop.
+                return pool.submit(function).result()
 
         def log(event, **fields):
             self.logs.append({"event": event, **fields})

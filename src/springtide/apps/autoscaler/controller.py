@@ -5,7 +5,7 @@ ConfigMap are enough to continue.
 """
 
 import asyncio
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -199,7 +199,9 @@ class AutoscalerController:
         """Make at most one call that lowers a group's target, and return whether there was one."""
         group, name = state.provided, state.provided.name
         spare = max(0, group.target - group.group.min_size)
-        broken = [*state.failed, *state.overdue][:spare]
+        nodes = self._cache.nodes.values() if state.failed else ()
+        failed = sorted(state.failed.keys() - {node.provider_id for node in nodes})
+        broken = [*failed, *self._without_nodes(state)][:spare]
         drained = self._actuator.drained(self._nodes.groups[name].group, spare - len(broken))
         ids = [*broken, *(each.node.provider_id for each in drained)]
         unfulfilled = self._registry.unfulfilled(name)
@@ -227,6 +229,19 @@ class AutoscalerController:
             self._events.record("DeleteUnregistered", f"Removed unregistered node {key}")
         self._context.metrics.unregistered_removed.inc(len(broken))
         return True
+
+    def _without_nodes(self, state: GroupState) -> Iterator[str]:
+        """Yield the overdue instances that can be deleted without a drain."""
+        for key in state.overdue:
+            node = self._nodes.possible_node(state.provided.name, key)
+            if node is None:
+                yield key
+                continue
+            message = (
+                f"Instance {key} has not registered, but is kept because it may be node "
+                f"{node.name}, which runs pods. Check that node's spec.providerID."
+            )
+            self._events.record("DeleteUnregisteredFailed", message, is_warning=True)
 
     def _simulation_input(self) -> SimulationInput:
         groups, nodes = self._registry.groups, self._nodes.statuses.values()

@@ -10,7 +10,6 @@ from functools import partial
 from typing import Final
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
-from springtide.apps.autoscaler.nodes import DELETION_TAINT
 from springtide.base.errors import SpringtideError
 from springtide.base.taints import Taint
 from springtide.edge.cluster import (
@@ -29,6 +28,7 @@ from springtide.edge.cluster import (
     pod_ref,
 )
 from springtide.engine.scaledown import NodeRemoval, check_drain
+from springtide.engine.scaledown.eligibility import DELETION_TAINT
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.wire.k8s import DecodeCache, decode_pod

@@ -16,18 +16,18 @@ from springtide.engine.autoscaler.readiness import (
 )
 from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, NodeStatus
 from springtide.engine.profiles.node_status import unix_s
+from springtide.engine.scaledown.eligibility import DELETION_TAINT
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.device_profiles import profile_of
 from springtide.model.device_profile import DeviceProfile, OnMismatch
-from springtide.model.node import Node
+from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.model.resource_slices import ResourceSlice
 from springtide.state.cache import ClusterCache
 
-DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 MISMATCH: Final = "deviceProfileMismatch"
 SAMPLES_MAX: Final = 8
 """A template is built from at most this many nodes of its group."""
@@ -91,6 +91,22 @@ class NodeTracker:
         if len(self._verified) > verified:
             self._build_templates(groups, ready)
         return problems
+
+    def possible_node(self, group: str, instance: str) -> Node | None:
+        """Return a node with workloads that may be this instance, under a wrong or missing ID."""
+        template, tail = self.groups[group].group.template, _last_segment(instance)
+        for name, node in self._cache.nodes.items():
+            if self.statuses[name].group:
+                continue
+            is_alike = not node.provider_id and all(
+                node.labels.get(key, value) == value or key == HOSTNAME_LABEL
+                for key, value in (template.labels.items() if template else ())
+            )
+            if (is_alike or tail in {name, _last_segment(node.provider_id)}) and not all(
+                pod.is_daemon or pod.is_mirror for pod in self._cache.pods_on(name)
+            ):
+                return node
+        return None
 
     def _classify(self, groups: Sequence[ProviderGroup]) -> dict[str, list[Node]]:
         """Fill `statuses`, and return the initialized nodes of each group."""
@@ -204,3 +220,7 @@ class NodeTracker:
 
 def _is_leaving(node: Node) -> bool:
     return bool(node.taints) and any(each.key == DELETION_TAINT for each in node.taints)
+
+
+def _last_segment(provider_id: str) -> str:
+    return provider_id.rpartition("/")[2].lower()

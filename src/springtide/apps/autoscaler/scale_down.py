@@ -4,21 +4,20 @@ Taints are reconciled in each loop, which also cleans up after a failed drain or
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.drain import DrainError, NodeDrain
-from springtide.apps.autoscaler.nodes import DELETION_TAINT
 from springtide.base.taints import Taint
 from springtide.edge.cluster import ClusterError, ConflictError, NotFoundError, node_ref
 from springtide.edge.json_log import log_exception
 from springtide.engine.scaledown import NodeRemoval, ScaleDownPlanner
+from springtide.engine.scaledown.eligibility import DELETION_TAINT, DISABLED_ANNOTATION
 from springtide.model.node_group import NodeGroup
 
 CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"
-DISABLED_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 
 
 class ScaleDownActuator:
@@ -33,6 +32,7 @@ class ScaleDownActuator:
         self._events = events
         self._wake = wake
         self._cooldown_until_s = 0.0
+        self._had_leftover = False
         self._logged: set[str] = set()
 
     def delay(self, seconds: float) -> None:
@@ -96,7 +96,7 @@ class ScaleDownActuator:
             self.delay(self._context.settings.delay_after_failure_s)
 
     async def release_nodes(self, names: Iterable[str]) -> bool:
-        """Remove the deletion taint where no drain is running, and return whether any had it."""
+        """Remove the deletion taint where no drain is running. Returns True in the first such loop."""
         nodes = self._context.informers.cache.nodes
         leftover = [
             (node_ref(name, uid=nodes[name].uid), taint)
@@ -105,9 +105,11 @@ class ScaleDownActuator:
             if taint.key == DELETION_TAINT and name not in self.drains
         ]
         for target, taint in leftover:
-            with suppress(ConflictError, NotFoundError):
+            with self._best_effort():
                 await self._context.cluster.untaint(target, taint)
-        return bool(leftover)
+        is_new = bool(leftover) and not self._had_leftover
+        self._had_leftover = bool(leftover)
+        return is_new
 
     async def mark_candidates(self, names: Collection[str], unneeded: Mapping[str, float]) -> None:
         """Keep a soft taint on exactly the unneeded nodes, so that the scheduler avoids them."""
@@ -121,13 +123,23 @@ class ScaleDownActuator:
         wrong = sorted((marked.keys() ^ unneeded.keys()) - self.drains.keys())
         for name in wrong[: self._context.settings.soft_taints_max]:
             target = node_ref(name, uid=nodes[name].uid)
-            with suppress(ConflictError, NotFoundError):
+            with self._best_effort():
                 if name in marked:
                     await cluster.untaint(target, marked[name])
                 else:
                     since = str(int(unneeded[name]))
                     taint = Taint(key=CANDIDATE_TAINT, value=since, effect="PreferNoSchedule")
                     await cluster.taint(target, taint)
+
+    @contextmanager
+    def _best_effort(self) -> Iterator[None]:
+        """Leave a failed change of taints to the next loop."""
+        try:
+            with suppress(ConflictError, NotFoundError):
+                yield
+        except ClusterError as error:
+            self._context.metrics.errors.labels("apiCallError").inc()
+            self._context.log("taint_failed", is_fault=True, message=str(error))
 
     def _start(self, removal: NodeRemoval) -> None:
         name, pods = removal.node, removal.pods

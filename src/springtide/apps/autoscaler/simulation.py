@@ -122,6 +122,9 @@ class Simulator:
         for pod in waiting:
             if not needs_node(pod, settings):
                 continue
+            # The other autoscaler serves all other pods, including our placeholders.
+            if self._is_companion and not state.device_models.device_resources(pod.spec):
+                continue
             if (due_s := _due_s(pod, settings.new_pod_delay_s)) > now_s:
                 next_s = min(next_s, due_s)
             else:
@@ -184,6 +187,7 @@ class Simulator:
             classifier=state.classifier,
             evictable=state.picture.evictable,
             pod_groups=self._cache.objects.pod_groups,
+            devices=self._cache.objects.device_objects,
             groups={
                 each.group.name: replace(given.provided[each.group.name], group=each.group)
                 for each in given.groups

@@ -7,6 +7,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
     DurationParam,
@@ -79,7 +80,7 @@ def _connection(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
-class _AutoscalerGroup(SuggestingGroup):
+class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Name all unsupported flags at once, since they often come from a copied Deployment."""
         given = [each.partition("=")[0] for each in args if each.startswith("--")]
@@ -96,11 +97,21 @@ class _AutoscalerGroup(SuggestingGroup):
     "autoscaler",
     cls=_AutoscalerGroup,
     invoke_without_command=True,
+    sections={
+        "Node group": "--cloud-* --nodes --node-group-auto-discovery --filename",
+        "Extender": "--scheduler-config-file --extender-*",
+        "Scale-up": "--exp* --*-total --enforce-* --balanc* --new-pod-* --bypassed-*",
+        "Node health": "--sta*-taint --max-node-* --*-backoff-* --*-total-unready-*",
+        "Scale-down": "--scale-down-* --ignore-* --skip-* --unremovable-* --max-* --node-delet*",
+    },
     help=HELP,
     short_help="Add and remove nodes for pods that share devices.",
 )
 @_option(
-    "--cloud-provider", "", "The provider that creates and deletes nodes. Required.", metavar="NAME"
+    "--cloud-provider",
+    "",
+    "Required: aws, clusterapi, externalgrpc or kwok; in companion mode, karpenter or placeholder.",
+    metavar="NAME",
 )
 @_option("--cloud-config", "", "Configuration file of the provider.", metavar="FILE")
 @_repeated("--nodes", "MIN:MAX:NAME", "A node group of the provider.")
@@ -134,9 +145,9 @@ class _AutoscalerGroup(SuggestingGroup):
     ChoiceListParam(EXPANDERS),
 )
 @_count("--max-nodes-total", 0, "Maximum number of nodes in the cluster; 0 is unlimited.")
-@_option("--cores-total", "", "Limit on the CPU cores of the cluster.", metavar="0:MAX")
-@_option("--memory-total", "", "Limit on the memory of the cluster, in GiB.", metavar="0:MAX")
-@_repeated("--gpu-total", "TYPE:0:MAX", "Limit on the devices of a family (NVIDIA) or type.")
+@_option("--cores-total", "", "Limit on the CPU cores of the cluster.", metavar="MIN:MAX")
+@_option("--memory-total", "", "Limit on the memory of the cluster, in GiB.", metavar="MIN:MAX")
+@_repeated("--gpu-total", "TYPE:MIN:MAX", "Limit on the devices of a family (NVIDIA) or type.")
 @_boolean("--enforce-node-group-min-size", "false", "Scale groups up to their minimum size.")
 @_boolean("--balance-similar-node-groups", "false", "Spread new nodes over similar groups.")
 @_repeated("--balancing-ignore-label", "LABEL", "A label in which similar groups may differ.")
@@ -176,6 +187,8 @@ class _AutoscalerGroup(SuggestingGroup):
 @_duration("--scale-down-delay-after-failure", "3m", "Pause of scale-down after a failed removal.")
 @_ratio("--scale-down-utilization-threshold", "Nodes with higher CPU or memory requests stay.")
 @_ratio("--scale-down-gpu-utilization-threshold", "Nodes with higher device utilization stay.")
+@_boolean("--scale-down-unready-enabled", "true", "Also remove unneeded nodes that are unready.")
+@_boolean("--ignore-mirror-pods-utilization", "false", "Leave static pods out of utilization.")
 @_boolean("--ignore-daemonsets-utilization", "false", "Leave DaemonSet pods out of utilization.")
 @_boolean(
     "--skip-nodes-with-system-pods", "true", "Keep nodes with kube-system pods without a PDB."

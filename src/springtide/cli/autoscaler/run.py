@@ -178,29 +178,25 @@ def _policies(flags: Flags) -> PlacementPolicies:
     )
 
 
-def _quotas(flags: Flags) -> tuple[CapacityQuota, ...]:
-    limits = []
-    if flags["cores_total"]:
-        limits.append((CPU, _maximum("--cores-total", flags["cores_total"])))
-    if flags["memory_total"]:
-        limits.append((MEMORY, _maximum("--memory-total", flags["memory_total"]) << 30))
-    for text in flags["gpu_total"]:
-        name, _, bounds = text.partition(":")
-        limits.append((name, _maximum("--gpu-total", bounds if name else "", "TYPE:")))
-    return (CapacityQuota(limits=tuple(limits)),) if limits else ()
-
-
-def _maximum(flag: str, text: str, prefix: str = "") -> int:
-    if not re.fullmatch(r"0:[0-9]{1,12}", text):
-        raise CommandError(
-            f"{flag} must have the form {prefix}0:MAX. For a minimum, set the groups' minimum sizes.",
-            USAGE,
-        )
-    return int(text[2:])
+def _capacity_ranges(flags: Flags) -> Iterator[tuple[str, int, int]]:
+    """Yield each limited resource with its minimum and maximum."""
+    given = [("--gpu-total", *text.partition(":")[::2]) for text in flags["gpu_total"]]
+    for word, name in (("cores", CPU), ("memory", MEMORY)):
+        if text := flags[f"{word}_total"]:
+            given.append((f"--{word}-total", name, text))
+    for flag, name, text in given:
+        found = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,9})", text)
+        if not name or found is None or int(found[1]) > int(found[2]):
+            form = "TYPE:MIN:MAX" if flag == "--gpu-total" else "MIN:MAX"
+            raise CommandError(f"{flag} must have the form {form}, with MIN at most MAX.", USAGE)
+        unit = 1 << 30 if name == MEMORY else 1
+        yield name, int(found[1]) * unit, int(found[2]) * unit
 
 
 def _settings(flags: Flags) -> AutoscalerSettings:
     similarity = GroupSimilarity(ignored_labels=frozenset(flags["balancing_ignore_label"]))
+    ranges = list(_capacity_ranges(flags))
+    quotas = tuple(CapacityQuota(limits=((name, most),)) for name, _, most in ranges)
     return AutoscalerSettings(
         namespace=flags["namespace"],
         status_config_map=flags["status_config_map_name"],
@@ -219,7 +215,7 @@ def _settings(flags: Flags) -> AutoscalerSettings:
         startup_taints=flags["startup_taint"],
         status_taints=flags["status_taint"],
         expanders=flags["expander"],
-        limits=ScaleUpLimits(nodes_total_max=flags["max_nodes_total"], quotas=_quotas(flags)),
+        limits=ScaleUpLimits(nodes_total_max=flags["max_nodes_total"], quotas=quotas),
         scale_up=ScaleUpOptions(
             raises_to_minimum=flags["enforce_node_group_min_size"],
             similarity=similarity if flags["balance_similar_node_groups"] else None,
@@ -239,6 +235,9 @@ def _settings(flags: Flags) -> AutoscalerSettings:
             utilization_threshold=flags["scale_down_utilization_threshold"],
             gpu_utilization_threshold=flags["scale_down_gpu_utilization_threshold"],
             ignores_daemon_sets=flags["ignore_daemonsets_utilization"],
+            ignores_mirror_pods=flags["ignore_mirror_pods_utilization"],
+            removes_unready=flags["scale_down_unready_enabled"],
+            capacity_min=tuple((name, least) for name, least, _ in ranges if least),
             unneeded_s=flags["scale_down_unneeded_time"],
             unready_s=flags["scale_down_unready_time"],
             recheck_s=flags["unremovable_node_recheck_timeout"],

@@ -30,7 +30,7 @@ class InternedPredicate(Generic[KeyT]):
     Thousands of nodes typically share a few dozen taint sets.
     """
 
-    __slots__ = ("_answers", "_pod_info", "_interner")
+    __slots__ = ("_answers", "_interner", "_pod_info")
 
     def __init__(
         self, interner: Interner[KeyT], ask: Callable[[Sequence[KeyT]], Sequence[bool]]
