@@ -184,7 +184,7 @@ def seed_policies(
 
     This takes time, so it is skipped unless such a policy is in use.
     """
-    if not any(_is_workload_aware(word) for word in _policy_names(picture, policies)):
+    if not any(_is_workload_aware(word) for word in set(_policy_names(picture, policies))):
         return
     classify = PodClassifier(families).classify
     for pod in (*_running_pods(picture), *picture.waiting):

@@ -137,9 +137,11 @@ def partition_pods(
             continue
         if place := assigned_node(pod):
             placed.append((pod, place))
-        elif reason := _waits_for(pod) or waits_for_claims(pod, devices):
+        elif reason := _waits_for(pod) or (
+            pod.spec.device_claims and waits_for_claims(pod, devices)
+        ):
             apart.append((pod, reason))
-        elif place := _nomination(pod, rows):
+        elif (place := pod.nominated_node) in rows:
             placed.append((pod, place))
             apart.append((pod, f"is nominated to node {place}"))
         else:
@@ -167,12 +169,6 @@ def assigned_node(pod: Pod) -> str:
         or pod.scheduled_reason == "Unschedulable"
     )
     return "" if fell_back else pod.annotations.get(keys.NODE, "")
-
-
-def _nomination(pod: Pod, rows: Container[str]) -> str:
-    """Return the pod's nominated node if that exists, or an empty string."""
-    exists = not assigned_node(pod) and pod.nominated_node in rows
-    return pod.nominated_node if exists else ""
 
 
 def _waits_for(pod: Pod) -> str:

@@ -69,7 +69,7 @@ async def test_o14_fc_047_a_slow_driver_and_restarts_cause_no_second_scale_up():
 
     assert [name for name, _ in planned] == ["a", "b"]
     assert cluster.cloud.calls == planned
-    assert "no devices of NVIDIA" in cluster.status.node_groups[0].scale_up.waiting_for
+    assert "no NVIDIA devices" in cluster.status.node_groups[0].scale_up.waiting_for
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,10 @@ def in_virtual_time(test):
     return run
 
 
-class VirtualCalendar(virtual_time.LoopClock):
+class VirtualCalendar:
+    def __init__(self):
+        self.monotonic_s = asyncio.get_running_loop().time
+
     def unix_s(self):
         return EPOCH_S + self.monotonic_s()
 

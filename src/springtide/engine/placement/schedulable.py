@@ -48,18 +48,23 @@ def fill_nodes(
     """
     placed: list[tuple[Pod, str]] = []
     failed: set[tuple[PodClass, str]] = set()
+    exhausted: set[PodClass] = set()
     failed_at: dict[PodClass, int] = {}
     last = first_row
     ordered = sorted(pods, key=lambda pod: -pod.spec.priority)
     tables.ask_ahead(map(classifier.classify, ordered))
     for pod in ordered:
         pod_class = classifier.classify(pod)
+        if pod_class in exhausted:
+            continue
         key = _failure_key(pod, pod_class)
         # Equivalent pods get the same result until something is placed.
         is_hopeless = key in failed or failed_at.get(pod_class) == len(placed)
         placement = None if is_hopeless else _best(pod_class, tables, last, first_row, among=among)
         if placement is None:
             failed.add(key)
+            if not pod_class.framework.reads_others:
+                exhausted.add(pod_class)
             failed_at[pod_class] = len(placed)
             continue
         overlay.hold(holding_of(pod.uid, pod_class, placement))
@@ -72,8 +77,6 @@ def fill_nodes(
 
 def _failure_key(pod: Pod, pod_class: PodClass) -> tuple[PodClass, str]:
     """Return a key shared by the pods that fail if this one does."""
-    if not pod_class.framework.reads_others:
-        return pod_class, ""
     return pod_class, pod.uid if pod.owner is None else pod.owner.uid
 
 

@@ -52,23 +52,20 @@ class GroupEvaluator:
         self._existing = overlay.ledger.count
         self.starts: dict[str, EstimationContext] = {}
         self._estimates: dict[tuple[object, ...], NodeEstimate] = {}
-        self.is_moving = _reads_others(situation) or self._share_devices()
+        classes = Counter(map(situation.classifier.classify, situation.pending))
+        self.is_moving = _reads_others(situation, classes) or self._share_devices(classes)
         """Whether one round's placements can change filter results for the remaining pods."""
-        self._limited = Counter(
-            each for each in map(situation.classifier.classify, situation.pending) if each.quota
-        )
+        self._limited = {each: count for each, count in classes.items() if each.quota}
         self.is_counted = bool(self._limited)
         """Whether one round's placements can exhaust a quota that the remaining pods need."""
 
-    def _share_devices(self) -> bool:
+    def _share_devices(self, classes: Iterable[PodClass]) -> bool:
         """Return whether a device allocation can affect pods on other nodes."""
-        tables, classify = self._tables, self._situation.classifier.classify
-        may_claim = (
-            pod
-            for pod in self._situation.pending
-            if pod.spec.device_claims or tables.has_shared_devices
+        return any(
+            self._tables.reads_elsewhere(each)
+            for each in classes
+            if each.framework.spec.device_claims or self._tables.has_shared_devices
         )
-        return any(tables.reads_elsewhere(classify(pod)) for pod in may_claim)
 
     def ask(self, pods: Iterable[Pod]) -> None:
         """Evaluate the pods on each group's template node, unless the results are cached."""
@@ -260,12 +257,11 @@ class GroupEvaluator:
         return Rejection(rule=LIMIT, reasons=(reason,))
 
 
-def _reads_others(situation: PlanInput) -> bool:
+def _reads_others(situation: PlanInput, classes: Iterable[PodClass]) -> bool:
     """Return whether any pending or template pod has inter-pod constraints."""
     templates = [
         item.template for item in situation.groups if isinstance(item.template, NodeTemplate)
     ]
-    classes = map(situation.classifier.classify, situation.pending)
     return any(each.framework.reads_others for each in classes) or has_inter_pod_constraints(
         pod.spec for template in templates for pod in template.pods
     )
