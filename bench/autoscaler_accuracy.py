@@ -1,0 +1,74 @@
+"""Compare the nodes that the autoscaler first requests with those it needs in the end.
+
+kube-scheduler places pods in its own order and by its own scores, so it may need more nodes than
+the plan. Run as `python -m bench.autoscaler_accuracy` after `make controlplane addons`.
+"""
+
+import argparse
+import random
+import tempfile
+from pathlib import Path
+
+from tests.e2e.support.autoscaler.addons import by_name
+from tests.e2e.support.autoscaler.sandbox import EXAMPLE, running_sandbox
+from tests.e2e.support.objects import PODS, a_pod
+from tests.support.harness.polling import eventually
+
+MEMORY_MIB = {"l4": 23034, "a100": 81920}
+REGISTER = "hami.io/node-nvidia-register"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("seeds", nargs="*", type=int, default=range(1, 21))
+    seeds = parser.parse_args().seeds
+    print("| Seed | Group | Pod sizes | Pods | Planned | Created | In use |\n" + "| --- " * 7 + "|")
+    with tempfile.TemporaryDirectory() as folder, running_sandbox(Path(folder)) as sandbox:
+        for seed in seeds:
+            pool, sizes, pods = workload(seed)
+            row = (seed, pool, sizes, len(pods), *measure(sandbox, pods))
+            print("|", " | ".join(map(str, row)), "|", flush=True)
+            sandbox.reset()
+
+
+def workload(seed):
+    """Return a group, a number of pod sizes, and pods of those sizes in random order."""
+    rng = random.Random(seed)
+    pool = rng.choice(list(MEMORY_MIB))
+    sizes = [
+        {
+            "nvidia.com/gpu": str(rng.choice((1, 1, 1, 2))),
+            "nvidia.com/gpumem": str(MEMORY_MIB[pool] * rng.randint(10, 70) // 100),
+            "nvidia.com/gpucores": str(rng.choice((10, 20, 30, 50))),
+        }
+        for _ in range(1 + seed % 4)
+    ]
+    pods = [
+        a_pod(f"pod-{seed}-{index}", limits=(rng.choice(sizes),), nodeSelector={"pool": pool})
+        for index in range(rng.randint(10, 20))
+    ]
+    return pool, len(sizes), pods
+
+
+def measure(sandbox, pods):
+    """Count nodes before any has devices, once all pods run, and those that then have a pod."""
+    for pod in pods:
+        sandbox.plane.create(PODS, pod)
+    eventually(
+        lambda: by_name(sandbox.plane, PODS).values(),
+        lambda found: all("conditions" in each["status"] for each in found),
+    )
+    sandbox.start_autoscaler(
+        "--cloud-provider=kwok", f"--filename={EXAMPLE}", "--scale-down-enabled=false"
+    )
+    planned = eventually(
+        lambda: sandbox.nodes().values(),
+        lambda found: any(REGISTER in each["metadata"]["annotations"] for each in found),
+    )
+    sandbox.wait_for_pods(len(pods))
+    used = {each["spec"]["nodeName"] for each in by_name(sandbox.plane, PODS).values()}
+    return len(planned), len(sandbox.created), len(used)
+
+
+if __name__ == "__main__":
+    main()

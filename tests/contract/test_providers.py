@@ -1,0 +1,434 @@
+"""The `NodeGroupProvider` contract on every provider, then what is particular to each.
+
+Each provider fixture has one empty group of at most `MAX` nodes with the label pool=l4.
+"""
+
+import itertools
+import json
+import urllib.request
+from contextlib import AsyncExitStack, ExitStack
+from pathlib import Path
+
+import grpc
+import pytest
+import trustme
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.providers import ProviderSettings, open_provider
+from springtide.base.taints import Taint
+from springtide.edge.providers.port import ProviderError
+from springtide.model.provider import GroupOptions, InstanceState, ScaleUpFailure
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.decoders import decode_node
+from tests.e2e.support.autoscaler.addons import background_client, by_name, merge, start_kwok
+from tests.e2e.support.autoscaler.cluster_api import CORE, create_group, running_cluster_api
+from tests.e2e.support.autoscaler.karpenter import CLAIMS, POOLS, create_node_pool, start_karpenter
+from tests.e2e.support.controlplane import MISSING, assets, control_plane
+from tests.e2e.support.node_fleet import BackgroundLoop
+from tests.e2e.support.objects import NODES, annotations
+from tests.support.builders.node_groups import decoded, node_group, node_groups
+from tests.support.fakes.aws import create_auto_scaling_group, fake_aws
+from tests.support.fakes.grpc_provider import field, grpc_cloud, values
+from tests.support.harness.polling import eventually
+
+MAX = 4
+L4 = {"pool": "l4"}
+TAG = "k8s.io/cluster-autoscaler/node-template/"
+NUMBERS = itertools.count()
+e2e = pytest.mark.e2e
+
+
+class Driver:
+    """Calls a provider synchronously, and lists before each write as the autoscaler does."""
+
+    def __init__(self, loop, cluster, plane, settings, files):
+        self.run, self.warnings, self._plane = loop.done, [], plane
+        self._open = lambda: open_provider(settings, cluster, files, self._log)
+        self._stack = AsyncExitStack()
+        self.restart()
+
+    def _log(self, _event, **facts):
+        self.warnings.append(facts["message"])
+
+    def restart(self):
+        self.close()
+        self.provider = self.run(self._stack.enter_async_context(self._open()))
+
+    def close(self):
+        self.run(self._stack.aclose())
+
+    def nodes(self):
+        found = by_name(self._plane, NODES) if self._plane else {}
+        return {key: decode_node(json.dumps(each).encode(), DecodeCache()) for key, each in found.items()}
+
+    def groups(self):
+        return self.run(self.provider.groups(self.nodes()))
+
+    def group(self):
+        (group,) = self.groups()
+        return group
+
+    def call(self, method, argument):
+        self.run(getattr(self.provider, method)(self.group(), argument))
+
+    def protect(self, *names):
+        self.groups()
+        self.run(self.provider.protect(self.nodes(), names))
+
+    def running(self):
+        found = self.group().instances
+        return sorted(each.id for each in found if each.state is InstanceState.RUNNING)
+
+    def launch(self, count):
+        self.call("increase_size", count)
+        return eventually(self.running, lambda found: len(found) == count)
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    with control_plane(assets() or pytest.skip(MISSING), tmp_path_factory.mktemp("plane")) as found:
+        start_kwok(found)
+        yield found
+
+
+@pytest.fixture(scope="module")
+def capi_plane(plane):
+    with running_cluster_api(plane):
+        yield plane
+
+
+@pytest.fixture(scope="module")
+def karpenter_plane(plane):
+    start_karpenter(plane)
+    return plane
+
+
+@pytest.fixture
+def name():
+    return f"group-{next(NUMBERS)}"
+
+
+@pytest.fixture
+def connect():
+    with ExitStack() as stack:
+
+        def driver(provider, plane=None, *groups, **flags):
+            if plane:
+                loop, cluster = stack.enter_context(background_client(plane))
+            else:
+                loop, cluster = stack.enter_context(BackgroundLoop()), None
+            # A dry run starts no background task, which could not outlive one call of the loop.
+            settings = ProviderSettings(name=provider, is_dry_run=True, **flags)
+            found = Driver(loop, cluster, plane, settings, decoded(node_groups(*groups)))
+            stack.callback(found.close)
+            return found
+
+        yield driver
+
+
+@pytest.fixture
+def externalgrpc(connect, tmp_path):
+    with grpc_cloud(tmp_path, max_size=MAX) as cloud:
+        (tmp_path / "config").write_text(json.dumps(cloud.config))
+        driver = connect("externalgrpc", cloud_config=str(tmp_path / "config"))
+        driver.cloud = cloud
+        yield driver
+
+
+@pytest.fixture
+def aws(connect, name):
+    with fake_aws() as cloud:
+        create_auto_scaling_group(name, {"test": name, f"{TAG}label/pool": "l4"}, max_size=MAX)
+        driver = connect("aws", auto_discovery=(f"asg:tag=test={name},{TAG}label/pool",))
+        driver.cloud = cloud
+        yield driver
+
+
+@pytest.fixture
+def kwok(connect, plane, name):
+    return connect("kwok", plane, node_group(name, L4, maxSize=MAX))
+
+
+@pytest.fixture
+def machine_deployment(connect, capi_plane, name):
+    spec = create_group(capi_plane, "MachineDeployment", name, L4, max_size=MAX)
+    return connect("clusterapi", capi_plane, auto_discovery=(spec,))
+
+
+@pytest.fixture
+def machine_pool(connect, capi_plane, name):
+    spec = create_group(capi_plane, "MachinePool", name, L4, max_size=MAX)
+    return connect("clusterapi", auto_discovery=(spec,), cloud_config=capi_plane.kubeconfig("admin"))
+
+
+@pytest.fixture
+def karpenter(connect, karpenter_plane, name):
+    labels = create_node_pool(karpenter_plane, name, L4)
+    return connect("karpenter", karpenter_plane, node_group(name, labels | L4, maxSize=MAX))
+
+
+@pytest.fixture
+def placeholder(connect, plane, name):
+    restricted = {"pod-security.kubernetes.io/enforce": "restricted"}
+    plane.create("/api/v1/namespaces", {"metadata": {"name": name, "labels": restricted}})
+    group = node_group(name, L4 | {"test": name}, maxSize=MAX)
+    return connect("placeholder", plane, group, namespace=name)
+
+
+@pytest.fixture
+def driver(request):
+    return request.getfixturevalue(request.param)
+
+
+def providers(*names):
+    cases = [pytest.param(each, marks=() if each == "externalgrpc" else e2e) for each in names]
+    return pytest.mark.parametrize("driver", cases, indirect=True)
+
+
+LAUNCHING = ("externalgrpc", "aws", "kwok", "machine_deployment", "machine_pool", "karpenter")
+
+
+@providers(*LAUNCHING, "placeholder")
+def test_an_increase_from_zero_is_visible_at_once_limited_and_survives_a_restart(driver):
+    empty = driver.group()
+    assert (empty.target, empty.instances, empty.group.max_size) == (0, (), MAX)
+    assert empty.group.template.labels["pool"] == "l4"
+    assert driver.group() == empty
+
+    driver.call("increase_size", 1)
+    assert driver.group().target == 1
+    driver.restart()
+
+    with pytest.raises(ProviderError, match="has 1 of at most 4"):
+        driver.call("increase_size", MAX)
+    assert (driver.group().target, driver.warnings) == (1, [])
+
+
+@providers(*LAUNCHING)
+def test_only_the_named_instance_is_ever_deleted(driver):
+    first, chosen, last = driver.launch(3)
+
+    driver.call("delete_instances", [chosen])
+
+    assert (driver.group().target, driver.running()) == (2, [first, last])
+    for call in (("delete_instances", [chosen]), ("delete_instances", [first, "other"]), ("decrease_target", 1)):
+        with pytest.raises(ProviderError):
+            driver.call(*call)
+    group = driver.group()
+    at_minimum = replace(group, group=replace(group.group, min_size=2))
+    with pytest.raises(ProviderError, match="needs 2"):
+        driver.run(driver.provider.delete_instances(at_minimum, [first]))
+    eventually(driver.group, lambda found: {each.id for each in found.instances} == {first, last})
+
+
+@providers("externalgrpc", "aws", "placeholder")
+def test_an_unfulfilled_request_can_be_cancelled(driver):
+    if hasattr(driver, "cloud"):
+        driver.cloud.is_stalled = True
+    driver.call("increase_size", 3)
+
+    driver.call("decrease_target", 2)
+
+    assert (driver.group().target, driver.group().instances) == (1, ())
+
+
+@providers("aws", "machine_deployment")
+def test_a_concurrent_resize_is_not_overwritten(driver):
+    stale = driver.group()
+    driver.call("increase_size", 2)
+
+    with pytest.raises(ProviderError, match="concurrently"):
+        driver.run(driver.provider.increase_size(stale, 1))
+
+    assert driver.group().target == 2
+
+
+@e2e
+def test_aws_reports_a_stock_out_but_not_that_of_an_earlier_request(aws):
+    aws.cloud.is_stalled = True
+    aws.call("increase_size", 2)
+    aws.cloud.failures.append("We currently do not have sufficient g5.12xlarge capacity")
+
+    failed = aws.group().instances
+    aws.call("delete_instances", [each.id for each in failed])
+    aws.call("increase_size", 1)
+
+    assert [each.failure.is_out_of_resources for each in failed] == [True, True]
+    assert (aws.group().target, aws.group().instances) == (1, ())
+
+
+@e2e
+def test_aws_reads_template_tags_and_reports_unusable_groups(connect):
+    tags = {
+        f"{TAG}taint/nvidia.com/gpu": "present:NoSchedule",
+        f"{TAG}resources/ephemeral-storage": "200Gi",
+        f"{TAG}autoscaling-options/scaledownunneededtime": "1m30s",
+    }
+    with fake_aws():
+        create_auto_scaling_group("tagged", tags, max_size=5)
+        create_auto_scaling_group("broken", {f"{TAG}taint/gpu": "yes"}, max_size=5)
+        driver = connect("aws", nodes=("1:9:tagged", "0:1:broken", "0:1:absent"))
+        found = driver.group()
+
+    template = found.group.template
+    capacity = {key: str(amount) for key, amount in template.capacity}
+    assert (found.group.min_size, found.group.max_size, found.options.unneeded_s) == (1, 5, 90)
+    assert template.taints == (Taint(key="nvidia.com/gpu", value="present", effect="NoSchedule"),)
+    assert (capacity["nvidia.com/gpu"], capacity["ephemeral-storage"]) == ("4", "200Gi")
+    for warning, part in zip(driver.warnings, ("absent", "taint/gpu", "0:5"), strict=True):
+        assert part in warning
+
+
+@pytest.mark.parametrize("unneeded", [field(8, field(1, 90)), field(3, field(1, 90 * 10**9))])
+def test_grpc_reads_failures_and_the_options_of_new_and_old_servers(externalgrpc, unneeded):
+    status = field(1, 2) + field(2, field(1, "QUOTA") + field(2, "no GPUs") + field(3, 1))
+    externalgrpc.cloud.responses |= {
+        "NodeGroupGetOptions": field(1, unneeded + field(6, 1)),
+        "NodeGroupNodes": field(1, field(1, "vm") + field(2, status)),
+        "NodeGroupTemplateNodeInfo": grpc.StatusCode.UNIMPLEMENTED,
+    }
+
+    found = externalgrpc.group()
+
+    failure = ScaleUpFailure(code="QUOTA", message="no GPUs", is_out_of_resources=True)
+    assert [(each.state, each.failure) for each in found.instances] == [("Creating", failure)]
+    assert found.options == GroupOptions(unneeded_s=90)
+    assert (found.group.is_zero_or_max, found.group.template) == (True, None)
+
+
+@pytest.mark.parametrize("response", [grpc.StatusCode.UNKNOWN, b"\xff"])
+def test_grpc_never_takes_a_failed_listing_for_an_empty_group(externalgrpc, response):
+    externalgrpc.cloud.responses["NodeGroupNodes"] = response
+
+    with pytest.raises(ProviderError, match=r"NodeGroupNodes\(gpu\)"):
+        externalgrpc.groups()
+
+
+def test_grpc_rejects_an_untrusted_server_and_picks_up_a_rotated_ca(externalgrpc):
+    path = Path(externalgrpc.cloud.config["cacert"])
+    trusted = path.read_bytes()
+    path.write_bytes(trustme.CA().cert_pem.bytes())
+
+    with pytest.raises(ProviderError, match="UNAVAILABLE"):
+        externalgrpc.groups()
+    path.write_bytes(trusted)
+
+    assert externalgrpc.group().name == "gpu"
+
+
+@e2e
+def test_grpc_reads_a_template_that_kubernetes_serialized(externalgrpc, plane, name):
+    node = {
+        "metadata": {"name": name, "labels": {"a": "b"}, "annotations": {"c": "d"}},
+        "spec": {"taints": [{"key": "e", "value": "f", "effect": "NoSchedule"}]},
+        "status": {
+            "capacity": {"cpu": "8", "memory": "2Gi", "pods": "9"},
+            "allocatable": {"cpu": "7500m", "memory": "1Gi", "pods": "9"},
+        },
+    }
+    wanted = decode_node(json.dumps(plane.create(NODES, node)).encode(), DecodeCache())
+    headers = {"Authorization": "Bearer admin-token", "Accept": "application/vnd.kubernetes.protobuf"}
+    request = urllib.request.Request(f"{plane.url}{NODES}/{name}", headers=headers)
+    with urllib.request.urlopen(request, context=plane.trust) as response:
+        (serialized,) = values(response.read().removeprefix(b"k8s\0"), 2)
+
+    for number in (1, 2):
+        externalgrpc.cloud.responses["NodeGroupTemplateNodeInfo"] = field(number, serialized)
+        template = externalgrpc.group().group.template
+        assert replace(template, name=name, uid=wanted.uid, created=wanted.created) == wanted
+
+
+@e2e
+def test_cluster_api_ignores_the_mark_of_an_interrupted_deletion(machine_deployment, plane):
+    marked, chosen = machine_deployment.launch(2)
+    path = f"{CORE}/machines/{marked.removeprefix('fake://')}"
+    mark = {"cluster.x-k8s.io/delete-machine": "springtide"}
+    merge(plane, path, {"metadata": {"annotations": mark}})
+    assert machine_deployment.running() == [marked, chosen]
+
+    machine_deployment.call("delete_instances", [chosen])
+
+    assert mark.keys().isdisjoint(annotations(plane, path))
+    eventually(machine_deployment.group, lambda found: [i.id for i in found.instances] == [marked])
+
+
+@e2e
+def test_cluster_api_does_not_mix_clusters(connect, capi_plane, name):
+    specs = [create_group(capi_plane, "MachineDeployment", name + each, L4) for each in "ab"]
+    merge(capi_plane, f"{CORE}/machinedeployments/{name}b", {"spec": {"clusterName": "other"}})
+    assert connect("clusterapi", capi_plane, auto_discovery=specs).group().name.endswith("a")
+
+    with pytest.raises(ProviderError, match="default/other, default/test"):
+        connect("clusterapi", capi_plane).groups()
+
+
+@e2e
+def test_karpenter_pool_limits_apply_to_our_claims(karpenter, plane, name):
+    stale = karpenter.group()
+    merge(plane, f"{POOLS}/{name}", {"spec": {"limits": {"cpu": 50}}})
+    karpenter.call("increase_size", 1)
+
+    with pytest.raises(ProviderError, match="has 1 of at most 2"):
+        karpenter.run(karpenter.provider.increase_size(stale, 2))
+
+
+@e2e
+def test_karpenter_reports_a_stock_out(connect, karpenter_plane, name):
+    # Its kwok provider reports insufficient capacity for a missing node class.
+    labels = create_node_pool(karpenter_plane, name, L4, node_class="missing")
+    driver = connect("karpenter", karpenter_plane, node_group(name, labels))
+    driver.call("increase_size", 1)
+
+    failed = eventually(lambda: driver.group().instances[0], lambda found: found.failure)
+    driver.call("delete_instances", [failed.id])
+
+    assert failed.failure.is_out_of_resources
+    assert driver.group().target == 0
+
+
+@e2e
+def test_karpenter_keeps_claims_that_are_not_ours(karpenter, plane, name):
+    ids = karpenter.launch(1)
+    (claim,) = by_name(plane, f"{CLAIMS}?labelSelector=karpenter.sh/nodepool={name}")
+    disowned = {"labels": {"springtide.io/capacity-request": None}}
+    merge(plane, f"{CLAIMS}/{claim}", {"metadata": disowned})
+
+    karpenter.call("delete_instances", ids)
+
+    assert karpenter.running() == ids
+
+
+def add_node(plane, group, suffix, **metadata):
+    name = f"{group}-{suffix}"
+    metadata |= {"name": name, "labels": L4 | {"test": group, "kubernetes.io/hostname": name}}
+    plane.create(NODES, {"metadata": metadata, "spec": {"providerID": f"other://{name}"}})
+    eventually(lambda: plane.ask("GET", f"{NODES}/{name}")["status"].get("conditions"), bool)
+    return name
+
+
+@e2e
+def test_placeholders_count_once_and_stay_until_each_has_its_own_node(placeholder, plane, name):
+    pods = f"/api/v1/namespaces/{name}/pods"
+    add_node(plane, name, "old")
+    placeholder.call("increase_size", 2)
+
+    for pod, left in zip(by_name(plane, pods), (2, 0), strict=True):
+        node = add_node(plane, name, left)
+        assert placeholder.group().target == 3
+        plane.create(f"{pods}/{pod}/binding", {"metadata": {"name": pod}, "target": {"name": node}})
+        placeholder.restart()
+        placeholder.protect()
+        assert (placeholder.group().target, len(by_name(plane, pods))) == (3, left)
+
+
+@e2e
+def test_only_our_own_protection_is_removed_after_a_restart(placeholder, plane, name):
+    disabled = {"cluster-autoscaler.kubernetes.io/scale-down-disabled": "true"}
+    ours, theirs = add_node(plane, name, "a"), add_node(plane, name, "b", annotations=disabled)
+    placeholder.protect(ours, theirs)
+    assert disabled.items() <= annotations(plane, f"{NODES}/{ours}").items()
+
+    placeholder.restart()
+    placeholder.protect()
+
+    assert [annotations(plane, f"{NODES}/{each}") for each in (ours, theirs)] == [{}, disabled]

@@ -1,0 +1,280 @@
+"""The installed autoscaler with the real kube-scheduler, our extender, Cluster API and Karpenter.
+
+Every node has one L4, which two pods can share.
+"""
+
+import itertools
+from dataclasses import dataclass
+
+import pytest
+
+from springtide.apps.autoscaler.simulated_plugins import SimulatedDevices, SimulatedPlugins
+from springtide.state.inputs import families_of
+from springtide.state.registry import PlacementPolicies
+from tests.e2e.support.autoscaler.addons import by_name
+from tests.e2e.support.autoscaler.cluster_api import CORE, create_group, running_cluster_api
+from tests.e2e.support.autoscaler.karpenter import CLAIMS, POOLS, create_node_pool, start_karpenter
+from tests.e2e.support.autoscaler.sandbox import running_sandbox
+from tests.e2e.support.extender_process import shared_gpu_pod
+from tests.e2e.support.intercepting_proxy import RequestMatcher, intercepting_proxy
+from tests.e2e.support.objects import PODS, a_pod
+from tests.support.builders.node_groups import decoded, device_profile, node_group, node_groups
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.harness.polling import consistently, eventually
+
+pytestmark = pytest.mark.timeout(400)
+
+L4 = {"pool": "l4"}
+EXTERNAL = L4 | {"simulated-plugin": "l4"}
+NUMBERS = itertools.count()
+
+
+@dataclass
+class Provider:
+    """Its flags, its API writes as (method, path), and the collection that must end up empty."""
+
+    flags: list
+    up: list
+    down: list
+    objects: str
+    protection: str = ""
+    needs_profile: bool = False
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with running_sandbox(tmp_path_factory.mktemp("sandbox")) as found:
+        files = decoded(device_profile("l4"))
+        plugins = SimulatedPlugins(
+            found.cluster,
+            "simulated-plugin",
+            {"l4": SimulatedDevices(files.profiles[0], 1)},
+            families=families_of(files, PlacementPolicies()),
+            log=lambda *_, **__: None,
+        )
+        running = found.loop.start(plugins.run())
+        yield found
+        running.cancel()
+
+
+@pytest.fixture(scope="module")
+def plane(shared):
+    return shared.plane
+
+
+@pytest.fixture
+def sandbox(shared, plane):
+    yield shared
+    shared.reset()
+
+
+@pytest.fixture(scope="module")
+def capi_plane(plane):
+    with running_cluster_api(plane):
+        yield plane
+
+
+@pytest.fixture(scope="module")
+def karpenter_plane(plane):
+    start_karpenter(plane)
+    return plane
+
+
+def files(sandbox, *documents):
+    return f"--filename={sandbox.write(f'{next(NUMBERS)}.yaml', *documents)}"
+
+
+def kwok_flags(sandbox, *groups, **faults):
+    config = sandbox.write("kwok.yaml", {"registrationDelay": "500ms", "groups": faults})
+    return ["--cloud-provider=kwok", f"--cloud-config={config}", files(sandbox, node_groups(*groups))]
+
+
+@pytest.fixture
+def kwok(sandbox):
+    nodes = "/api/v1/nodes"
+    flags = kwok_flags(sandbox, node_group("l4", L4))
+    return Provider(flags, [("POST", nodes)], [("DELETE", nodes)], nodes, needs_profile=True)
+
+
+@pytest.fixture
+def clusterapi(capi_plane):
+    name = f"l4-{next(NUMBERS)}"
+    spec = create_group(capi_plane, "MachineDeployment", name, EXTERNAL)
+    yield Provider(
+        ["--cloud-provider=clusterapi", f"--node-group-auto-discovery={spec}"],
+        [("PATCH", "/scale")],
+        [("PATCH", "/machines/"), ("PATCH", "/scale")],
+        f"{CORE}/machines",
+    )
+    capi_plane.ask("DELETE", f"{CORE}/machinedeployments/{name}")
+
+
+@pytest.fixture
+def karpenter(sandbox, karpenter_plane):
+    labels = create_node_pool(karpenter_plane, f"l4-{next(NUMBERS)}", EXTERNAL)
+    yield Provider(
+        ["--cloud-provider=karpenter", files(sandbox, node_groups(node_group("l4", labels | L4)))],
+        [("POST", "/nodeclaims")],
+        [("PATCH", "/api/v1/nodes/")],
+        CLAIMS,
+        protection="karpenter.sh/do-not-disrupt",
+    )
+    karpenter_plane.ask("DELETE", POOLS)
+
+
+@pytest.fixture
+def placeholder(sandbox):
+    """A second process stands in for Cluster Autoscaler. To it, only placeholders matter."""
+    group, pods = node_group("l4", EXTERNAL), "/api/v1/namespaces/kube-system/pods"
+    sandbox.start_autoscaler(
+        *kwok_flags(sandbox, group),
+        "--expendable-pods-priority-cutoff=1",
+        "--scale-down-unneeded-time=3s",
+        name="other",
+    )
+    config = sandbox.write("placeholder.yaml", {"priorityClassName": "system-cluster-critical"})
+    return Provider(
+        ["--cloud-provider=placeholder", f"--cloud-config={config}", files(sandbox, node_groups(group))],
+        [("POST", pods), ("DELETE", pods)],
+        [("PATCH", "/api/v1/nodes/")],
+        pods,
+        protection="cluster-autoscaler.kubernetes.io/scale-down-disabled",
+    )
+
+
+@pytest.fixture
+def provider(request, sandbox):
+    return request.getfixturevalue(request.param)
+
+
+def add_pods(sandbox, count, memory_mib=10_000):
+    for _ in range(count):
+        pod = shared_gpu_pod(f"pod-{next(NUMBERS)}", memory_mib=memory_mib, cores=30)
+        sandbox.plane.create(PODS, pod)
+
+
+def assert_back_to_zero(sandbox, provider, *, created):
+    sandbox.wait_for_nodes(0)
+    eventually(lambda: list(by_name(sandbox.plane, provider.objects)), lambda found: not found)
+    assert len(sandbox.created) == created
+
+
+def soak(*values):
+    return pytest.param(*values, marks=pytest.mark.soak)
+
+
+ONE, MANY = (1, 20_000, 1), (4, 10_000, 2)
+
+
+@pytest.mark.parametrize(
+    ("provider", "pods", "memory_mib", "nodes"),
+    [
+        ("kwok", *ONE),
+        *((name, *MANY) for name in ("kwok", "clusterapi", "karpenter", "placeholder")),
+        *(soak(name, *ONE) for name in ("clusterapi", "karpenter", "placeholder")),
+    ],
+    indirect=["provider"],
+)
+def test_from_zero_then_from_a_warm_group_and_back(sandbox, provider, pods, memory_mib, nodes):
+    sandbox.start_autoscaler(*provider.flags, files(sandbox, device_profile("l4")))
+    add_pods(sandbox, pods, memory_mib)
+    sandbox.wait_for_pods(pods)
+    assert len(sandbox.nodes()) == nodes
+
+    if not provider.needs_profile:
+        # A warm group takes its devices from a running node.
+        assert sandbox.plane.processes.stop("autoscaler") == 0
+        sandbox.start_autoscaler(*provider.flags)
+    add_pods(sandbox, pods, memory_mib)
+    sandbox.wait_for_pods(2 * pods)
+    if provider.protection:
+        eventually(
+            lambda: [each["metadata"]["annotations"] for each in sandbox.nodes().values()],
+            lambda found: all(provider.protection in each for each in found),
+        )
+
+    sandbox.delete_pods()
+    assert_back_to_zero(sandbox, provider, created=2 * nodes)
+
+
+@pytest.mark.parametrize(
+    "provider", ["kwok", *map(soak, ("clusterapi", "karpenter", "placeholder"))], indirect=True
+)
+def test_a_kill_around_each_write_leaves_no_duplicate_or_orphan(sandbox, plane, provider):
+    flags = [*provider.flags, files(sandbox, device_profile("l4"))]
+    with intercepting_proxy(plane) as proxy:
+        through_proxy = kubeconfig(
+            plane.site.file("intercepted.json"),
+            f"https://127.0.0.1:{proxy.port}",
+            user={"token": "admin-token"},
+            cluster={"certificate-authority": str(plane.site.file("ca.pem"))},
+        )
+
+        def crash_around(writes):
+            for (method, path), is_after in itertools.product(writes, (False, True)):
+                held = proxy.hold(RequestMatcher(method=method, path=path, is_answered=is_after))
+                sandbox.start_autoscaler(*flags, f"--kubeconfig={through_proxy}")
+                held.wait()
+                sandbox.kill_autoscaler()
+                held.drop()
+            sandbox.start_autoscaler(*flags)
+
+        add_pods(sandbox, 6)
+        crash_around(provider.up)
+        sandbox.wait_for_pods(6)
+        sandbox.kill_autoscaler()
+        sandbox.delete_pods()
+        crash_around(provider.down)
+
+    assert_back_to_zero(sandbox, provider, created=3)
+
+
+def test_a_late_registration_causes_no_second_scale_up(sandbox):
+    flags = kwok_flags(sandbox, node_group("l4", L4), l4={"registrationDelay": "4s"})
+    sandbox.start_autoscaler(*flags, files(sandbox, device_profile("l4")))
+
+    add_pods(sandbox, 2)
+
+    sandbox.wait_for_pods(2)
+    assert len(sandbox.created) == 1
+
+
+@pytest.mark.parametrize(
+    ("fault", "timeout", "reason", "wasted"),
+    [
+        ({"registrationDelay": "1h"}, "2s", "DeviceRegistrationTimeout", 1),
+        ({"profile": "small"}, "5m", "DeviceProfileMismatch", 1),
+        soak({"outOfStock": True}, "5m", "FailedToScaleUpGroup", 0),
+    ],
+)
+def test_a_faulty_group_is_reported_and_the_next_one_used(sandbox, fault, timeout, reason, wasted):
+    groups = node_group("faulty", {"pool": "faulty"}, priority=2), node_group("l4", L4, priority=1)
+    profiles = (
+        device_profile("l4"),
+        device_profile("faulty", registrationTimeout=timeout),
+        device_profile("small", device={"memoryMiB": 8000}),
+    )
+    sandbox.start_autoscaler(
+        *kwok_flags(sandbox, *groups, faulty=fault), files(sandbox, *profiles), "--expander=priority"
+    )
+
+    add_pods(sandbox, 1)
+
+    sandbox.wait_for_pods(1)
+    sandbox.wait_for_nodes(1)
+    assert [name.partition("-")[0] for name in sandbox.created] == ["faulty"] * wasted + ["l4"]
+    assert "faulty" in eventually(lambda: sandbox.events(reason), bool)[0]
+
+
+@pytest.mark.soak
+def test_karpenter_leaves_busy_nodes_that_it_would_consolidate(sandbox, karpenter):
+    """Each pod takes a whole card, which Karpenter counts as one of ten shares."""
+    sandbox.start_autoscaler(*karpenter.flags, files(sandbox, device_profile("l4")))
+    for name in ("a", "b"):
+        sandbox.plane.create(PODS, a_pod(name, limits=({"nvidia.com/gpu": "1"},)))
+    sandbox.wait_for_pods(2)
+
+    consistently(lambda: len(by_name(sandbox.plane, PODS)), lambda count: count == 2, for_s=60)
+
+    sandbox.delete_pods()
+    assert_back_to_zero(sandbox, karpenter, created=2)

@@ -1,0 +1,67 @@
+"""Starts the programs of `make addons`, and connects to a control plane from a thread."""
+
+from contextlib import contextmanager
+
+import pytest
+import yaml
+
+from springtide.edge import kube
+from springtide.edge.machine import MachineClock, SeededRng
+from tests.e2e.support.node_fleet import BackgroundLoop
+from tests.support.harness.polling import eventually
+from tools.addons.build import addon_dir
+
+CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+
+
+def addon(name):
+    """Return the binary and the manifests of an add-on, or skip."""
+    folder = addon_dir(name)
+    if not folder.exists():
+        pytest.skip(f"There is no {name}: run `make addons`.")
+    return str(folder / name), sorted(folder.glob("*.yaml"))
+
+
+def start_kwok(plane):
+    program, stages = addon("kwok")
+    command = [
+        program,
+        f"--kubeconfig={plane.kubeconfig('admin')}",
+        "--manage-all-nodes",
+        "--node-lease-duration-seconds=40",
+        *(f"--config={each}" for each in stages),
+    ]
+    plane.processes.start("kwok", command, environ={"KWOK_WORKDIR": str(plane.site.file("kwok"))})
+
+
+def install_crds(plane, files, extra=()):
+    crds = [*(yaml.load(each.read_bytes(), yaml.CSafeLoader) for each in files), *extra]
+    for crd in crds:
+        # Other versions would need conversion webhooks.
+        crd["spec"]["versions"] = [each for each in crd["spec"]["versions"] if each["storage"]]
+        plane.create(CRDS, crd)
+    eventually(
+        lambda: plane.ask("GET", f"{CRDS}/{crds[-1]['metadata']['name']}")["status"]["conditions"],
+        lambda found: ("Established", "True") in {(c["type"], c["status"]) for c in found or ()},
+    )
+
+
+def merge(plane, path, patch):
+    return plane.ask("PATCH", path, patch, content_type="application/merge-patch+json")
+
+
+def by_name(plane, path):
+    return {each["metadata"]["name"]: each for each in plane.ask("GET", path)["items"]}
+
+
+@contextmanager
+def background_client(plane):
+    """Yield an event loop in a thread, and a cluster client that belongs to it."""
+    with BackgroundLoop() as loop:
+        options = kube.ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))
+        connection = loop.done(kube.connect(options))
+        timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
+        try:
+            yield loop, kube.KubeCluster(connection, waiting=timing)
+        finally:
+            loop.done(connection.__aexit__(None, None, None))

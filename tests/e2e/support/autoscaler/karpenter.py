@@ -1,0 +1,62 @@
+"""Real Karpenter with its kwok cloud provider."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from tests.e2e.support.autoscaler import isolate
+from tests.e2e.support.autoscaler.addons import addon, install_crds
+
+POOLS = "/apis/karpenter.sh/v1/nodepools"
+CLAIMS = "/apis/karpenter.sh/v1/nodeclaims"
+INSTANCE_TYPE = "g6.6xlarge"
+
+
+def start_karpenter(plane):
+    program, crds = addon("karpenter")
+    isolated = [sys.executable, isolate.__file__, str(plane.site.ports.api)]
+    if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
+        pytest.skip("not applicable: this system does not allow network namespaces")
+    install_crds(plane, crds)
+    plane.create(
+        "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
+        {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass", "metadata": {"name": "default"}},
+    )
+    offered = [
+        {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]},
+        {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]},
+    ]
+    instance_type = {
+        "name": INSTANCE_TYPE,
+        "offerings": [{"Price": 1, "Available": True, "Requirements": offered}],
+        "architecture": "amd64",
+        "operatingSystems": ["linux"],
+        "resources": {"cpu": "24", "memory": "96Gi", "pods": "110"},
+    }
+    types = plane.site.file("instance-types.json")
+    types.write_text(json.dumps([instance_type]))
+    plane.processes.start(
+        "karpenter",
+        [*isolated, program, "--disable-leader-election", f"--instance-types-file-path={types}"],
+        environ={"KUBECONFIG": plane.kubeconfig("admin")},
+    )
+
+
+def create_node_pool(plane, name, labels, *, node_class="default", **spec):
+    """Create a pool that removes empty nodes at once. Return the labels that select its group."""
+    claim = {
+        "nodeClassRef": {"group": "karpenter.kwok.sh", "kind": "KWOKNodeClass", "name": node_class},
+        "requirements": [
+            {"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]},
+            {"key": "example.com/team", "operator": "In", "values": ["a", "b"]},
+        ],
+    }
+    spec |= {
+        "template": {"metadata": {"labels": labels}, "spec": claim},
+        "disruption": {"consolidateAfter": "0s", "budgets": [{"nodes": "100%"}]},
+    }
+    header = {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": name}}
+    plane.create(POOLS, header | {"spec": spec})
+    return {"karpenter.sh/nodepool": name, "node.kubernetes.io/instance-type": INSTANCE_TYPE}

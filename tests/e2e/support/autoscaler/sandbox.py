@@ -1,0 +1,135 @@
+"""A control plane with kwok and the extender, on which the installed autoscaler runs."""
+
+import json
+import signal
+import urllib.request
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from springtide.edge import cluster as api
+from tests.e2e.support.autoscaler.addons import background_client, by_name, start_kwok
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import MISSING, all_programs, control_plane
+from tests.e2e.support.extender_process import EXECUTABLE, extender_config
+from tests.e2e.support.extender_replica import replica
+from tests.e2e.support.objects import NODES, PODS, phases
+from tests.support.harness.polling import eventually
+from tests.support.harness.ports import free_port
+
+EXAMPLE = Path(__file__).parents[4] / "examples" / "sandbox" / "autoscaler.yaml"
+WAIT_S = 120
+
+
+class Sandbox:
+    """`created` has the name of every node since the last `reset`, also of short-lived ones."""
+
+    def __init__(self, plane, loop, cluster):
+        self.plane, self.loop, self.cluster = plane, loop, cluster
+        self.created = []
+        self._autoscalers = set()
+
+    def start_autoscaler(self, *flags, name="autoscaler", wait=True):
+        """Start it with short timers, which `flags` override."""
+        address = f"127.0.0.1:{free_port()}"
+        command = [
+            EXECUTABLE,
+            "autoscaler",
+            f"--kubeconfig={self.plane.kubeconfig('admin')}",
+            f"--address={address}",
+            "--leader-elect=false",
+            "--scan-interval=500ms",
+            "--scale-down-unneeded-time=1s",
+            "--scale-down-delay-after-add=0s",
+            "--node-delete-delay-after-taint=500ms",
+            "--unremovable-node-recheck-timeout=1s",
+            *flags,
+        ]
+        self._autoscalers.add(name)
+        self.plane.processes.start(name, command)
+        if wait:
+            self.plane.processes.wait_until(
+                lambda: _is_ready(address), "ready", name=name, limit_s=WAIT_S
+            )
+
+    def kill_autoscaler(self, name="autoscaler"):
+        self.plane.stop(name, how=signal.SIGKILL)
+
+    def write(self, name, *documents):
+        path = self.plane.site.file(name)
+        path.write_text("\n---\n".join(map(json.dumps, documents)))
+        return path
+
+    def nodes(self):
+        return by_name(self.plane, NODES)
+
+    def events(self, reason):
+        found = self.plane.ask("GET", f"/api/v1/events?fieldSelector=reason={reason}")["items"]
+        return [each["message"] for each in found]
+
+    def wait_for_nodes(self, count):
+        eventually(lambda: list(self.nodes()), lambda found: len(found) == count, limit_s=WAIT_S)
+
+    def wait_for_pods(self, count):
+        """Wait until there are this many pods and all are running."""
+        eventually(
+            lambda: list(phases(self.plane).values()),
+            lambda found: found == ["Running"] * count,
+            limit_s=WAIT_S,
+        )
+
+    def delete_pods(self):
+        self.plane.ask("DELETE", PODS, {"gracePeriodSeconds": 0})
+
+    def reset(self):
+        """Stop the autoscalers, remove what they have left, and check their logs."""
+        logs = ""
+        while self._autoscalers:
+            if (name := self._autoscalers.pop()) in self.plane.processes:
+                self.kill_autoscaler(name)
+            logs += self.plane.processes.log(name).read_text()
+            self.plane.processes.log(name).write_text("")
+        self.delete_pods()
+        self.plane.ask("DELETE", NODES)
+        for namespace in ("default", "kube-system"):
+            self.plane.ask("DELETE", f"/api/v1/namespaces/{namespace}/events")
+        status = "/api/v1/namespaces/kube-system/configmaps"
+        for name in by_name(self.plane, status):
+            if name.endswith("autoscaler-status"):
+                self.plane.ask("DELETE", f"{status}/{name}")
+        self.created.clear()
+        assert "Traceback" not in logs, logs
+
+    async def on_node(self, event):
+        if isinstance(event, api.Added):
+            self.created.append(event.key)
+
+
+@contextmanager
+def running_sandbox(folder):
+    port = free_port()
+    options = PlaneOptions(has_controllers=True, extenders=(extender_config(port),))
+    with (
+        control_plane(all_programs() or pytest.skip(MISSING), folder, options) as plane,
+        replica(plane, port=port, kubeconfig=plane.kubeconfig("admin")),
+        background_client(plane) as (loop, cluster),
+    ):
+        start_kwok(plane)
+        sandbox = Sandbox(plane, loop, cluster)
+        watch = loop.start(cluster.follow(api.TypedResource(api.NODES, len), sandbox.on_node))
+        try:
+            yield sandbox
+        finally:
+            watch.cancel()
+
+
+def _is_ready(address):
+    try:
+        with urllib.request.urlopen(f"http://{address}/readyz", timeout=5):
+            return True
+    except urllib.error.HTTPError as error:
+        error.close()
+    except OSError:
+        pass
+    return False
