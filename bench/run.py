@@ -15,6 +15,7 @@ sys.path.insert(0, str(ROOT.parent))
 from bench import (  # noqa: E402
     adapter,
     adapter_uncached,
+    autoscaler,
     calls,
     churn,
     claims,
@@ -63,6 +64,7 @@ BENCHES: dict[str, Callable[[], Iterator[Figure]]] = {
     "first_sight": first_sight.measure,
     "filters": filters.measure,
     "schedulable": schedulable.measure,
+    "autoscaler": autoscaler.measure,
     "scheduling": scheduling.measure,
     "estimate": estimate.measure,
     "headroom": headroom.measure,
@@ -90,7 +92,7 @@ def main(names: list[str]) -> int:
     """Run these benchmarks, all if none is named, and return the exit status."""
     unknown = sorted(set(names) - set(BENCHES))
     if unknown:
-        print(f"{', '.join(unknown)}: no such benchmark; there are {', '.join(BENCHES)}")
+        print(f"{', '.join(unknown)}: unknown benchmark; choose from {', '.join(BENCHES)}")
         return 2
     gc.disable()  # As in the CLI.
     budgets = tomllib.loads((ROOT / "budgets.toml").read_text())

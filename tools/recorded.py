@@ -22,6 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from tools.replay import (
     autoscaler,
     autoscaler_cluster_state,
+    autoscaler_scale_down,
     autoscaler_scale_up,
     base,
     configurations,
@@ -57,7 +58,7 @@ Replay = Callable[[Case, Path], CaseResult]
 def main(arguments: list[str] | None = None) -> int:
     options = _parser().parse_args(arguments)
     if options.strict and options.peer != "hami":
-        print("--strict is about hami alone: leave it out.", file=sys.stderr)
+        print("--strict applies only to hami.", file=sys.stderr)
         return 2
     replay = replay_hami_strictly if options.strict else REPLAYS[options.peer]
     passed, failed, shown = 0, 0, 0
@@ -85,11 +86,11 @@ def replay_kube(case: Case, path: Path) -> CaseResult:
     if kind in PLAIN:
         differences = PLAIN[kind](case)
         if differences and kind == "quantities" and base.is_listed_difference(case):
-            return skipped("quantity outside 64 bits, negative or out of reach")
+            return skipped("quantity outside 64 bits, negative or with an extreme exponent")
         return compared(differences)
     differences = kube.replay_filters(case)
     if differences and kube_attempt.is_listed_difference(case, differences):
-        return skipped("spread counts from which preemption takes pods that they never held")
+        return skipped("preemption subtracts terminating pods from topology spread counts")
     return compared(differences)
 
 
@@ -125,8 +126,8 @@ def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
     if reason:
         return skipped(reason)
     differences = replay(case)
-    if differences and case["kind"] == "scale-up":
-        listed = autoscaler_scale_up.listed_difference(case)
+    if differences and case["kind"] in LISTED_DIFFERENCES:
+        listed = LISTED_DIFFERENCES[case["kind"]](case)
         if listed is not None:
             return skipped(listed)
     return compared(differences)
@@ -147,7 +148,12 @@ PLAIN: dict[str, Callable[[Case], list[str]]] = {
 AUTOSCALER: Mapping[str, Callable[[Case], list[str]]] = {
     **autoscaler.REPLAYS,
     "cluster-state": autoscaler_cluster_state.replay_cluster_state,
+    "scale-down": autoscaler_scale_down.replay_scale_down,
     "scale-up": autoscaler_scale_up.replay_scale_up,
+}
+LISTED_DIFFERENCES = {
+    "scale-down": autoscaler_scale_down.listed_difference,
+    "scale-up": autoscaler_scale_up.listed_difference,
 }
 REPLAYS: dict[str, Replay] = {
     "kube": replay_kube,
@@ -170,8 +176,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("peer", choices=sorted(REPLAYS))
     parser.add_argument("paths", nargs="+", type=Path, metavar="PATH")
     parser.add_argument("--topic", default="", help="only scenarios whose id begins with this")
-    parser.add_argument("--show", type=int, default=10, help="how many failed scenarios to print")
-    parser.add_argument("--strict", action="store_true", help="answer as HAMi does, oddities too")
+    parser.add_argument("--show", type=int, default=10, help="number of failed scenarios to print")
+    parser.add_argument("--strict", action="store_true", help="reproduce HAMi's quirks")
     return parser
 
 

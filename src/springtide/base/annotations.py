@@ -22,6 +22,9 @@ NODE_LOCK: Final = "hami.io/mutex.lock"
 RETRY_AT: Final = "springtide.io/retry-at"
 """On a pending pod: updated to make kube-scheduler retry it, in Unix seconds."""
 
+REPLICA: Final = "springtide.io/replica"
+"""On a pod: its registration as a member of a stateful service."""
+
 TEMPLATE_LABEL: Final = "cluster-autoscaler.kubernetes.io/template-node"
 """Cluster Autoscaler's label for simulated nodes."""
 

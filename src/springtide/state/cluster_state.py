@@ -78,7 +78,7 @@ def build_cluster_state(
     `namespace` restricts the pending pods. `probes` are the UIDs of hypothetical pods, which use no
     quota. `with_preferences` also indexes the pod labels and affinity terms that score plugins read.
     `take_snapshot` replaces `assemble` for a caller that maintains its own ledger.
-    Raises `InvalidInput` or `InvalidDocument` for an invalid device or scheduler configuration.
+    Raises `InvalidInputError` or `InvalidDocumentError` for an invalid device or scheduler configuration.
     """
     kinds = families_of(found, policies)
     selectors = CelEvaluator()
@@ -184,7 +184,7 @@ def seed_policies(
 
     This takes time, so it is skipped unless such a policy is in use.
     """
-    if not any(_is_workload_aware(word) for word in _policy_names(picture, policies)):
+    if not any(_is_workload_aware(word) for word in set(_policy_names(picture, policies))):
         return
     classify = PodClassifier(families).classify
     for pod in (*_running_pods(picture), *picture.waiting):

@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import json
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from functools import wraps
 
@@ -48,7 +49,10 @@ def in_virtual_time(test):
     return run
 
 
-class VirtualCalendar(virtual_time.LoopClock):
+class VirtualCalendar:
+    def __init__(self):
+        self.monotonic_s = asyncio.get_running_loop().time
+
     def unix_s(self):
         return EPOCH_S + self.monotonic_s()
 
@@ -116,7 +120,10 @@ class AutoscaledCluster:
         """Start an autoscaler process. Cancelling the result kills it."""
 
         async def inline(function):
-            return function()
+            if not informers.keeps_raws:
+                return function()
+            with ThreadPoolExecutor(1) as pool:  # Extender calls run their own event loop.
+                return pool.submit(function).result()
 
         def log(event, **fields):
             self.logs.append({"event": event, **fields})

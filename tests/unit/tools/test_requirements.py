@@ -55,7 +55,7 @@ def root(tmp_path: Path) -> Path:
     folder = tmp_path / "tests/unit/engine/replicas"
     folder.mkdir(parents=True)
     (folder / "test_a.py").write_text(TEST, "utf-8")
-    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/development").mkdir(parents=True)
     return tmp_path
 
 
@@ -96,7 +96,7 @@ def test_examples_of_the_tools_are_no_claims(root: Path) -> None:
 
 def test_a_page_that_is_made_is_not_stale(root: Path) -> None:
     before = list(find_problems(root))
-    (root / "docs/replicas-requirements.md").write_text(page(root), "utf-8")
+    (root / "docs/development/replicas-requirements.md").write_text(page(root), "utf-8")
 
     assert before == [STALE]
     assert list(find_problems(root)) == []
@@ -106,8 +106,8 @@ def test_what_nobody_asks_for_is_found(root: Path) -> None:
     (root / "tests/unit/engine/replicas/test_b.py").write_text(WRONG, "utf-8")
 
     assert list(find_problems(root))[:2] == [
-        "A test covers R-99, which nobody asks for: correct its number.",
-        "A test is named after P-99, which no table has: correct its number.",
+        "A test covers R-99, which is not a requirement: correct its number.",
+        "A test is named after P-99, which is not a known case: correct its number.",
     ]
 
 

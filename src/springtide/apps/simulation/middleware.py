@@ -123,7 +123,7 @@ class RequestMiddleware:
         self._limits = limits
         self._clock = clock
         self._readiness = readiness
-        self._figures = figures
+        self._metrics = figures
         self._log = log
 
     def route(
@@ -140,7 +140,7 @@ class RequestMiddleware:
             return await self._answered(endpoint, request, work, word)
 
         def refuse(why: str, status: int) -> HttpResponse:
-            return word(why, status, lambda outcome: self._refused(endpoint, outcome, why))
+            return word(why, status, lambda outcome: self._record_rejection(endpoint, outcome, why))
 
         size = SMALL_BODY_BYTES if is_small else self._limits.body_bytes
         limits = BodyLimits(size_max=size, time_s_max=self._limits.body_s)
@@ -159,7 +159,7 @@ class RequestMiddleware:
 
         def tell(outcome: str, tally: RequestStats = NO_STATS) -> None:
             took_s = self._clock.monotonic_s() - started_s
-            self._tell(endpoint, request, outcome, tally, took_s)
+            self._log_request(endpoint, request, outcome, tally, took_s)
 
         try:
             timeout_s = self._timeout_s(request)
@@ -172,7 +172,10 @@ class RequestMiddleware:
         except QueueFullError as error:
             return _with_retry_after(word(str(error), 429, tell))
         except TimeoutError:
-            why = f"the answer took longer than {timeout_s:g} s; ask about less, or wait longer."
+            why = (
+                f"the request timed out after {timeout_s:g} s; send a smaller request, or raise "
+                "the timeout."
+            )
             return word(why, 504, tell)
         tell(response.outcome, response.tally)
         return to_http_response(response)
@@ -186,13 +189,15 @@ class RequestMiddleware:
             wanted_s = float(text) if text.isdecimal() else parse_duration_ns(text) / SECOND_NS
         except MalformedDurationError as error:
             raise InvalidHeaderError(
-                f"X-Request-Timeout: {error}; write it like 500ms or 3s."
+                f"X-Request-Timeout: {error}; use a value such as 500ms or 3s."
             ) from error
         if wanted_s <= 0:
-            raise InvalidHeaderError(f"X-Request-Timeout: {text} is no time at all; write more.")
+            raise InvalidHeaderError(
+                f"X-Request-Timeout must be positive, for example 500ms; got {text}."
+            )
         return min(wanted_s, self._limits.request_s)
 
-    def _tell(
+    def _log_request(
         self,
         endpoint: Endpoint,
         request: HttpRequest,
@@ -201,7 +206,7 @@ class RequestMiddleware:
         took_s: float,
     ) -> None:
         is_stateless = endpoint is endpoints.FILTER
-        self._figures.answered(
+        self._metrics.answered(
             endpoint.path, outcome, took_s=took_s, tally=tally, is_stateless=is_stateless
         )
         self._log(
@@ -217,8 +222,8 @@ class RequestMiddleware:
             took_ms=round(took_s * 1e3, 3),
         )
 
-    def _refused(self, endpoint: Endpoint, outcome: str, why: str) -> None:
-        self._figures.refused(endpoint.path, outcome)
+    def _record_rejection(self, endpoint: Endpoint, outcome: str, why: str) -> None:
+        self._metrics.refused(endpoint.path, outcome)
         self._log(
             "refused", method=endpoint.method, endpoint=endpoint.path, outcome=outcome, message=why
         )
@@ -229,7 +234,9 @@ class RequestMiddleware:
         """Return a route without a timeout or request log, for probes and metrics."""
 
         def refuse(why: str, status: int) -> HttpResponse:
-            return as_problem(why, status, lambda outcome: self._refused(endpoint, outcome, why))
+            return as_problem(
+                why, status, lambda outcome: self._record_rejection(endpoint, outcome, why)
+            )
 
         return Route(endpoint=endpoint, answer=answer, refuse=refuse)
 

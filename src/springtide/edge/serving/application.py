@@ -36,14 +36,14 @@ ExceptionLogger = Callable[[str, Exception], None]
 RequestGuard = Callable[[Route, HttpRequest], Awaitable[str | HttpResponse]]
 """Returns the client's name or a rejection. It runs before the body is read."""
 
-INTERNAL_ERROR: Final = "an internal error; see the log"
-ENCODED: Final = "send the body as it is"
+INTERNAL_ERROR: Final = "internal error; see the server log"
+ENCODED: Final = "send the body uncompressed"
 CLIENT_CERT_RESPONSES: Final = {
-    403: Content(media_type=TEXT, description="The caller has to show a client certificate.")
+    403: Content(media_type=TEXT, description="A client certificate is required.")
 }
 """Additional responses of non-public endpoints."""
 OVERLOAD_RESPONSES: Final = {
-    503: Content(media_type=TEXT, description="Too much is being sent at once: try again.")
+    503: Content(media_type=TEXT, description="Too much request data is in flight. Retry later.")
 }
 """Additional responses of endpoints with a request body."""
 
@@ -56,7 +56,7 @@ async def require_client_cert(route: Route, asked: HttpRequest) -> str | HttpRes
     """Require a client certificate, except for public endpoints."""
     if route.endpoint.is_public or asked.peer:
         return ""
-    return text_response("Show a client certificate.", 403)
+    return text_response("A client certificate is required.", 403)
 
 
 class HttpApplication:
@@ -77,8 +77,8 @@ class HttpApplication:
         self._routes = routes
         self._budget = budget
         self._guard = guard
-        self._tell_bug = tell_bug
-        self._refuse = refuse
+        self._log_exception = tell_bug
+        self._error_response = refuse
 
     async def __call__(
         self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
@@ -107,9 +107,11 @@ class HttpApplication:
 
     def _missing(self, found: RouteMatch | None) -> HttpResponse:
         if found is None:
-            return self._refuse("There is no such path.", 404)
-        text = f"This path takes {found.allowed} alone."
-        return replace(self._refuse(text, 405), headers=((b"allow", found.allowed.encode()),))
+            return self._error_response("Path not found.", 404)
+        text = f"Method not allowed; use {found.allowed}."
+        return replace(
+            self._error_response(text, 405), headers=((b"allow", found.allowed.encode()),)
+        )
 
     async def _called(
         self, route: Route, asked: HttpRequest, reading: Awaitable[bytes | bytearray]
@@ -128,14 +130,14 @@ class HttpApplication:
         try:
             return await self._guard(route, asked)
         except Exception as error:  # noqa: BLE001 - the top of a request
-            self._tell_bug(asked.path, error)
+            self._log_exception(asked.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
     async def _answered(self, route: Route, asked: HttpRequest) -> HttpResponse:
         try:
             return await route.answer(asked)
         except Exception as error:  # noqa: BLE001 - the top of a request
-            self._tell_bug(asked.path, error)
+            self._log_exception(asked.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
 

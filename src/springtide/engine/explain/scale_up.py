@@ -47,7 +47,6 @@ def evaluate_groups(
     overlay: Overlay,
     clock: Clock,
 ) -> list[NewNodeResult]:
-    """Evaluate the pod on one new node of each group."""
     templates = [each.template for each in groups if isinstance(each.template, NodeTemplate)]
     starts = {
         start.template.group.name: start
@@ -129,7 +128,7 @@ def _addition(item: SizedGroup) -> SuggestedChange:
     group = item.group
     count = group.max_size - item.size if group.is_zero_or_max else 1
     after = item.size + count
-    what = "1 more node" if count == 1 else f"all {count} nodes, as it has none or all of them,"
+    what = "1 more node" if count == 1 else f"all {count} nodes (zero-or-max scaling)"
     return SuggestedChange(
         kind=ChangeKind.ADD_NODE,
         text=f"add {what} to group {group.name} ({item.size} → {after})",

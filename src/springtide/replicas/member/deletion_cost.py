@@ -16,7 +16,7 @@ from springtide.replicas.engine.victims import (
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import STORE_S_MAX, DecisionRunner
 from springtide.replicas.model.member import Member
-from springtide.replicas.store import StoreError
+from springtide.replicas.store import StoreFault
 
 CHECK_INTERVAL_MS: Final = 5_000
 """Rate limit, because each check reads the workload's scale."""
@@ -25,7 +25,7 @@ CHECK_INTERVAL_MS: Final = 5_000
 class DeletionCoordinator:
     def __init__(self, context: MemberContext, performing: DecisionRunner) -> None:
         self._context = context
-        self._performing = performing
+        self._runner = performing
         self._looked_ms: int | None = None
         self.wrong_victims = 0
         self.state = VictimState()
@@ -57,7 +57,7 @@ class DeletionCoordinator:
             steady_ms=steady_ms,
             cause="look",
             # Read after the pods, so that the count accounts for every deletion.
-            replicas=await self._performing.replicas(),
+            replicas=await self._runner.replicas(),
             is_leader=is_leader,
         )
         self.state, commands = victims.step(self.state, event)
@@ -74,7 +74,7 @@ class DeletionCoordinator:
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 await self._context.store.set_cost(pod, cost)
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("set_cost", str(error))
         else:
             self._context.log("deletion_cost", pod=pod, cost=cost)

@@ -11,12 +11,13 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.annotations import REPLICA
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL, Member
 from springtide.replicas.model.ordinals import ORDINAL_LABEL, pod_index, pod_ordinal
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.decode_cache import decode_typed
 
-ANNOTATION: Final = "springtide.io/replica"
+ANNOTATION: Final = REPLICA
 COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 _COST_TEXT: Final = re.compile(r"[-+]?[0-9]{1,10}")
 _RUNNING: Final = "Running"

@@ -39,44 +39,68 @@ class _Strict(
 
 class TaintEntry(_Strict, frozen=True, kw_only=True):
     key: str
+    """Taint key."""
     value: str = ""
+    """Taint value."""
     effect: _Effect
+    """Taint effect."""
 
 
 class TemplateEntry(_Strict, frozen=True, kw_only=True):
     """The template of a new node."""
 
     labels: dict[str, str] = {}
+    """Node labels."""
     annotations: dict[str, str] = {}
+    """Node annotations."""
     taints: tuple[TaintEntry, ...] = ()
     capacity: _Quantities = {}
+    """Default: `allocatable`."""
     allocatable: _Quantities = {}
+    """Default: `capacity`."""
 
 
 class GroupEntry(_Strict, frozen=True, kw_only=True):
     name: str
+    """Unique name."""
     provider_id_pattern: str = ""
+    """Selects nodes whose whole `spec.providerID` matches this regular expression."""
     node_selector: NodeSelectorEntry | None = None
+    """Selects nodes by label."""
     node_names: tuple[str, ...] = ()
+    """Selects nodes by name."""
     min_size: int = 0
+    """A scale-up reaches at least this size."""
     max_size: int
+    """Maximum number of nodes."""
     size: int | None = None
+    """Current size, including upcoming nodes. Default: the nodes in the input."""
     price: float | None = None
+    """Hourly price of a node."""
     priority: int = 0
+    """For the `priority` expander; the highest wins."""
     homogeneity: Homogeneity | None = None
+    """How differing nodes are combined. Default: the profile's, else `Strict`."""
     profile: str = ""
+    """Name of the DeviceProfile. Default: the one whose selector matches."""
     ignored_taints: tuple[str, ...] = ()
+    """Taints of existing nodes that new nodes will not have."""
     zero_or_max: bool = False
+    """Scale from zero to `maxSize` in one step."""
     instance_type: str = ""
+    """AWS instance type that provides the template."""
     template: TemplateEntry | None = None
+    """Describes a new node of an empty group."""
 
 
 class LimitEntry(_Strict, frozen=True, kw_only=True):
     """A limit that the selected nodes of all groups share."""
 
     name: str
+    """Name to show in messages."""
     node_selector: NodeSelectorEntry
     resources: _Quantities
+    """Maximum total capacity by resource; `nodes` limits the count."""
 
 
 class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
@@ -86,6 +110,7 @@ class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
     kind: Literal["NodeGroups"]
     metadata: dict[str, object] = {}
     groups: tuple[GroupEntry, ...]
+    """Each needs a way to select nodes, or a template. A node joins the first match."""
     limits: tuple[LimitEntry, ...] = ()
 
 
@@ -109,7 +134,7 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     for index, entry in enumerate(document.groups):
         group = _GroupReader(entry, origin, ("groups", index)).group(limits)
         if group.name in seen:
-            reason = f'the name "{group.name}" is given twice; each group needs its own.'
+            reason = f'the name "{group.name}" is duplicated; group names must be unique.'
             raise origin.fault(("groups", index, "name"), reason)
         seen.add(group.name)
         groups.append(group)
@@ -138,9 +163,7 @@ class _GroupReader:
         self._check_pattern()
         template = self._from_catalog() if entry.instance_type else entry.template
         if not (entry.provider_id_pattern or entry.node_selector or entry.node_names or template):
-            self._refuse(
-                (), "nothing says which nodes belong to it; add providerIdPattern or nodeSelector."
-            )
+            self._reject((), "the group selects no nodes; add providerIdPattern or nodeSelector.")
         return NodeGroup(
             name=entry.name,
             provider_id_pattern=entry.provider_id_pattern,
@@ -173,7 +196,7 @@ class _GroupReader:
             close = closest_match(entry.instance_type, list(known))
             hint = f' (did you mean "{close}"?)' if close else ""
             reason = f'"{entry.instance_type}" is not in the AWS catalog{hint}; correct it, or use template.capacity instead.'
-            self._refuse(("instanceType",), reason)
+            self._reject(("instanceType",), reason)
         instance, given = known[entry.instance_type], entry.template or TemplateEntry()
         selected = entry.node_selector.match_labels if entry.node_selector else {}
         return msgspec.structs.replace(
@@ -183,33 +206,33 @@ class _GroupReader:
             allocatable={**instance.allocatable(), **given.capacity, **given.allocatable},
         )
 
-    def _refuse(self, field: FieldPath, reason: str) -> None:
+    def _reject(self, field: FieldPath, reason: str) -> None:
         raise self._origin.fault(self._path + field, reason)
 
     def _check_name(self) -> None:
         if not self._entry.name:
-            self._refuse(("name",), "the name is empty; give the group one.")
+            self._reject(("name",), "the name is empty; set a group name.")
 
     def _check_sizes(self) -> None:
         entry = self._entry
         sizes = {"minSize": entry.min_size, "maxSize": entry.max_size, "size": entry.size or 0}
         for field, size in sizes.items():
             if size < 0:
-                self._refuse((field,), f"{size} is below 0; give a number from 0 on.")
+                self._reject((field,), f"{size} is negative; use 0 or more.")
         if entry.min_size > entry.max_size:
-            reason = (
-                f"{entry.min_size} is above maxSize, {entry.max_size}; lower it, or raise that."
-            )
-            self._refuse(("minSize",), reason)
+            reason = f"{entry.min_size} exceeds maxSize ({entry.max_size}); lower minSize or raise maxSize."
+            self._reject(("minSize",), reason)
         if entry.price is not None and entry.price < 0:
-            self._refuse(("price",), f"{entry.price} is below 0; give what a node costs an hour.")
+            self._reject(
+                ("price",), f"{entry.price} is negative; specify the hourly price of a node."
+            )
 
     def _check_pattern(self) -> None:
         try:
             re.compile(self._entry.provider_id_pattern)
         except re.error as error:
-            reason = f"this is not a regular expression: {error}; correct it."
-            self._refuse(("providerIdPattern",), reason)
+            reason = f"invalid regular expression: {error}; correct it."
+            self._reject(("providerIdPattern",), reason)
 
     def _template(self, entry: TemplateEntry) -> Node:
         capacity = {PODS: PODS_DEFAULT, **entry.capacity}
@@ -245,8 +268,8 @@ def _quantity(value: str | float, origin: Origin, path: FieldPath) -> quantity.Q
     try:
         found = quantity.from_json(value)
     except quantity.MalformedQuantityError as error:
-        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
+        reason = f'"{error.text}" is not a quantity; use a value such as 500m or 16Gi.'
         raise origin.fault(path, reason) from error
     if found.nano < 0:
-        raise origin.fault(path, f"{found} is below 0; a node cannot have less than nothing.")
+        raise origin.fault(path, f"{found} is negative; use 0 or more.")
     return found

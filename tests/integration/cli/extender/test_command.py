@@ -38,35 +38,38 @@ def document(**fields: Any) -> str:
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
-        ({"kind": "Extender"}, "kind: this is no ExtenderConfiguration"),
+        ({"kind": "Extender"}, "kind: expected ExtenderConfiguration"),
         (
             {"schedulrName": "x"},
-            'schedulrName: there is no such field; did you mean "schedulerName"?',
+            'schedulrName: unknown field; did you mean "schedulerName"?',
         ),
         (
             {"tls": {"certfile": "x"}},
-            'tls.certfile: there is no such field; did you mean "certFile"?',
+            'tls.certfile: unknown field; did you mean "certFile"?',
         ),
         ({"nodeLockTimeout": "5 minutes"}, "nodeLockTimeout: "),
         ({"nodeLockTimeout": "-1s"}, "nodeLockTimeout: "),
         (
             {"reservationWrittenAt": "Filter"},
-            'reservationWrittenAt: "Filter" is not one of the choices; did you mean "filter"?',
+            'reservationWrittenAt: "Filter" is not a supported value; did you mean "filter"?',
         ),
-        ({"limits": {"bodyMib": 0}}, "limits.bodyMib: 0 is too few"),
+        ({"limits": {"bodyMib": 0}}, "limits.bodyMib: must be at least 1, got 0"),
         ({"nodeSchedulerPolicy": "spred"}, "nodeSchedulerPolicy: "),
         ({"gpuSchedulerPolicy": "spred"}, "gpuSchedulerPolicy: "),
         ({"leaderElection": {"enabled": True}}, "leaderElection.name: "),
         ({"deviceConfig": {"nvidia": {"defaultMemory": "much"}}}, "nvidia.defaultMemory"),
-        ({"deviceConfig": {}, "deviceConfigFile": "x"}, "deviceConfigFile: deviceConfig is given"),
-        ({"tls": {"clientCAFile": "x"}}, "clientCAFile needs TLS"),
+        (
+            {"deviceConfig": {}, "deviceConfigFile": "x"},
+            "deviceConfigFile: deviceConfig and deviceConfigFile are mutually exclusive",
+        ),
+        ({"tls": {"clientCAFile": "x"}}, "clientCAFile requires TLS"),
         ({"tls": {"certFile": "x", "keyFile": "y"}}, "x cannot be read"),
         ({"access": {"whyEnabled": False}}, "access.mode: the other access fields have no effect"),
         (
             {"access": {"mode": "restricted", "webhookClientCertificate": True}},
             "set tls.clientCAFile",
         ),
-        ({"bindAddress": "here"}, '"here" is no address'),
+        ({"bindAddress": "here"}, '"here" is not a valid listen address'),
         ({"forceOverwriteDefaultScheduler": "yes"}, "forceOverwriteDefaultScheduler: "),
     ],
 )
@@ -83,8 +86,8 @@ def test_a_configuration_that_makes_no_sense_is_told(
     ("arguments", "words"),
     [
         (["--node-lock-timeout", "soon"], "the command line: nodeLockTimeout: "),
-        (["--leader-elect=perhaps"], "neither true nor false"),
-        (["--node-label-selector", "gpu"], '"gpu" is no label'),
+        (["--leader-elect=perhaps"], "expected true or false"),
+        (["--node-label-selector", "gpu"], 'expected key=value, got "gpu"'),
         (["--device-config-file", "/nowhere"], "/nowhere"),
         (["--http-bind", ":80"], "No such option"),
         (["--config", "/nowhere"], "/nowhere"),
@@ -112,13 +115,13 @@ def test_a_device_configuration_that_says_nothing_is_told(
 
 
 class Running:
-    """A process, and what it has told."""
+    """A process and its log."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
 
     async def told(self, event: str) -> dict[str, Any]:
-        """Wait until it tells of an event."""
+        """Wait for a log event."""
         assert self.process.stderr is not None
         while line := await self.process.stderr.readline():
             facts: dict[str, Any] = msgspec.json.decode(line)

@@ -27,7 +27,7 @@ class Backwards:
 
 
 class Idle:
-    """A sweep that must not be asked."""
+    """A sweep that must not be called."""
 
     def each(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
@@ -36,7 +36,7 @@ class Idle:
 
 
 class Listening(NullProgress):
-    """Remembers what is told."""
+    """Records progress events."""
 
     def __init__(self) -> None:
         self.begun: list[str] = []
@@ -96,12 +96,12 @@ def test_what_is_wrong_with_a_trace_is_told_before_anybody_works() -> None:
     pods = InputSource("cpu.csv", b"name,cpu_milli,memory_mib,num_gpu,gpu_milli\na,1000,1,0,0\n")
     broken = msgspec.structs.replace(asked, traces=(*asked.traces, BenchTrace(name="b", pods=pods)))
 
-    with pytest.raises(UnusableTraceError, match="No pod asks for a GPU"):
+    with pytest.raises(UnusableTraceError, match="No pod requests a GPU"):
         run(broken, Idle())
 
 
 def test_more_runs_than_a_sweep_may_have_are_refused() -> None:
-    with pytest.raises(TooManyRunsError, match="Give fewer seeds"):
+    with pytest.raises(TooManyRunsError, match="Use fewer seeds"):
         run(request("fgd", "random", seeds=range(60_000)), Idle())
 
 

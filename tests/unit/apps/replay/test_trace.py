@@ -15,7 +15,6 @@ PACKED = ReplayRequest(policy="binpack/binpack", against="spread/spread")
 
 
 def pod(name: str, *, gpus: int = 1, milli: int = 500, **rest: object) -> TracePod:
-    """Return a pod of a trace that asks for GPUs."""
     given: dict[str, object] = {"cpu_milli": 1000, "memory_mib": 1024, **rest}
     return TracePod(name=name, gpus=gpus, gpu_milli=milli, **given)  # type: ignore[arg-type]  # any fields
 
@@ -119,5 +118,5 @@ def test_departures_need_times() -> None:
 def test_the_answer_says_what_a_gpu_is_taken_for() -> None:
     report = replayed(pod("a"))
 
-    assert "a MiB is a thousandth of it" in " ".join(report.input.notes)
+    assert "1 MiB is one milli-GPU" in " ".join(report.input.notes)
     assert (report.input.nodes, report.input.pods) == (1, 1)

@@ -24,7 +24,7 @@ Say = Callable[[ExtenderQuery], ExtenderVerdict | ExtenderFailure]
 
 
 class Scripted:
-    """An extender in this process, which says what it is told to and remembers what it was asked."""
+    """An in-process extender with scripted results that records its calls."""
 
     def __init__(
         self, say: Say, *, name: str = "e", is_ignorable: bool = False, resource: str = ""
@@ -41,7 +41,6 @@ class Scripted:
         return not self._resource or self._resource in names
 
     def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
-        """Answer as told."""
         self.asked += [question.nodes for question in questions]
         return [self._say(question) for question in questions]
 
@@ -129,9 +128,9 @@ def test_reasons_are_kept_and_the_unresolvable_one_wins() -> None:
     answers = asked([Scripted(lambda _: answer, name="lic")], "a", "b", "c", "d")
 
     assert answers == [
-        Rejection(rule=RULE, reasons=("no licence",), detail="says extender lic"),
+        Rejection(rule=RULE, reasons=("no licence",), detail="from extender lic"),
         Rejection(
-            rule=RULE, reasons=("wrong rack",), is_unresolvable=True, detail="says extender lic"
+            rule=RULE, reasons=("wrong rack",), is_unresolvable=True, detail="from extender lic"
         ),
         Rejection(
             rule=RULE, reasons=("node(s) filtered out by extender lic",), is_unresolvable=True

@@ -1,18 +1,20 @@
 """Index claims by members without ordinals, in virtual time."""
 
 import asyncio
-from typing import Final
 
 import pytest
-from msgspec.structs import replace
 
-from springtide.replicas.model.behavior import SAFE, IndexAllocation
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.store import StoreDeniedError
 from tests.support.fakes.virtual_time import run
-from tests.support.harness.members import SETTINGS, FleetMember, MemberFleet, status_of, until
-
-ALLOCATED: Final = replace(SETTINGS, knobs=replace(SAFE, allocation=IndexAllocation.ALLOCATED))
+from tests.support.harness.members import (
+    ALLOCATED,
+    SETTINGS,
+    FleetMember,
+    MemberFleet,
+    status_of,
+    until,
+)
 
 
 async def started(*names: str, settings: ReplicaSettings = ALLOCATED) -> MemberFleet:
@@ -202,7 +204,7 @@ def test_the_way_of_numbers_is_not_changed_by_a_reload() -> None:
     async def work() -> None:
         found = await started("zoe")
 
-        with pytest.raises(ValueError, match="start anew"):
+        with pytest.raises(ValueError, match="restart the member"):
             await found.members["zoe"].controller.reload(SETTINGS)
         await found.close()
 

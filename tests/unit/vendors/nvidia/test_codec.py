@@ -30,7 +30,7 @@ def read(node: Node) -> Inventory:
 
 
 def decoded(allocated: str, *containers: str, init: int = 0, is_init_done: bool = False) -> object:
-    """Return the ids per container of a pod whose containers ask (`gpu`) or not (anything else)."""
+    """Return the IDs per container; only containers given as `gpu` request cards."""
     made = [
         container(f"c{i}", gpu=1) if kind == "gpu" else container(f"c{i}")
         for i, kind in enumerate(containers)
@@ -56,7 +56,7 @@ def test_a_node_without_cards_has_no_inventory(annotations: dict[str, str]) -> N
     [
         (
             {REGISTER: '[{"id":"a","devmem":1.5}]'},
-            f"{REGISTER}: [0].devmem is the number 1.5, not a whole number",
+            f"{REGISTER}: [0].devmem is the number 1.5, not an integer",
         ),
         (
             {REGISTER: '[{"id":"a"}]', PAIR_SCORES: "{}"},

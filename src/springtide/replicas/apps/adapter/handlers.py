@@ -27,10 +27,10 @@ from springtide.replicas.apps.adapter.upstream import UpstreamClient, UpstreamEr
 from springtide.replicas.engine.metrics import (
     MetricReason,
     MetricRejection,
+    MetricRequest,
     MetricResult,
     parse_metric_request,
 )
-from springtide.replicas.engine.metrics import MetricRequest as Question
 from springtide.replicas.wire import metrics_api
 from springtide.replicas.wire.metrics_api import MetricResource, MetricsApiGroup, Subject
 from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
@@ -40,8 +40,10 @@ from springtide.wire.openapi import Endpoint
 
 EXTERNAL_GROUP: Final = "external.metrics.k8s.io"
 CUSTOM_GROUP: Final = "custom.metrics.k8s.io"
-AUTH_UNAVAILABLE: Final = "The API server could not say whether this is allowed. Try again."
-UNAUTHENTICATED: Final = "Nobody knows who asks: come by way of the API server, or show a token."
+AUTH_UNAVAILABLE: Final = (
+    "The API server could not authenticate or authorize the request. Retry later."
+)
+UNAUTHENTICATED: Final = "Unauthenticated: connect through the API server, or send a bearer token."
 _SELECTOR: Final = "labelSelector"
 _SERIES_SELECTOR: Final = "metricLabelSelector"
 
@@ -69,10 +71,10 @@ class AdapterHandlers:
         self._permission = permission
         self._values = values
         self._upstream = upstream
-        self._figures = figures
+        self._metrics = figures
         self._registry = registry
         self._clock = clock
-        self._calendar = calendar
+        self._wall_clock = calendar
         self._log = log
         self._external = external_group(settings)
         self._custom = custom_group(settings)
@@ -87,7 +89,7 @@ class AdapterHandlers:
         digest = endpoints.digest_of(*documents.values())
         plain, aggregated = metrics_api.api_group_list(groups), metrics_api.discovery_list(groups)
         return (
-            self._told(endpoints.GROUPS, partial(_groups, plain, aggregated)),
+            self._non_resource_route(endpoints.GROUPS, partial(_groups, plain, aggregated)),
             self._fixed(endpoints.EXTERNAL_GROUP, metrics_api.api_group(self._external)),
             self._fixed(endpoints.EXTERNAL_RESOURCES, metrics_api.resource_list(self._external)),
             self._route(endpoints.EXTERNAL_METRIC, self._external_value, _external_attributes),
@@ -123,9 +125,9 @@ class AdapterHandlers:
         return probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ))
 
     def _fixed(self, endpoint: Endpoint, body: bytes) -> Route:
-        return self._told(endpoint, partial(_static_response, body))
+        return self._non_resource_route(endpoint, partial(_static_response, body))
 
-    def _told(self, endpoint: Endpoint, answer: RequestHandler) -> Route:
+    def _non_resource_route(self, endpoint: Endpoint, answer: RequestHandler) -> Route:
         return self._route(endpoint, answer, _non_resource_attributes)
 
     def _route(
@@ -210,7 +212,7 @@ class AdapterHandlers:
         return HttpResponse(body=body)
 
     async def _found(
-        self, served: ServedMetric, metric_request: Question | MetricRejection
+        self, served: ServedMetric, metric_request: MetricRequest | MetricRejection
     ) -> MetricResult | MetricRejection:
         result = (
             metric_request
@@ -218,9 +220,9 @@ class AdapterHandlers:
             else await self._values.of(served, metric_request)
         )
         if isinstance(result, MetricRejection):
-            self._figures.refused(served.metric.name, result.reason)
+            self._metrics.refused(served.metric.name, result.reason)
         else:
-            self._figures.answered(served.metric.name, self._calendar.unix_s() - result.unix_s)
+            self._metrics.answered(served.metric.name, self._wall_clock.unix_s() - result.unix_s)
         return result
 
     async def _timed(
@@ -229,7 +231,7 @@ class AdapterHandlers:
         started_s = self._clock.monotonic_s()
         response = await reply()
         name = OTHER if served is None else served.metric.name
-        self._figures.asked(name, response.status, self._clock.monotonic_s() - started_s)
+        self._metrics.asked(name, response.status, self._clock.monotonic_s() - started_s)
         return response
 
     async def _passed(self, upstream: UpstreamClient, request: HttpRequest) -> HttpResponse:
@@ -238,7 +240,7 @@ class AdapterHandlers:
             return await upstream.ask(request.values["namespace"], request.values["metric"], query)
         except UpstreamError as error:
             self._log("upstream_failed", is_fault=True, message=str(error))
-            return status_response("The server of this metric gave no answer. Try again.", 503)
+            return status_response("The upstream metrics server did not respond. Retry later.", 503)
 
 
 def _no_value_response(served: ServedMetric, result: MetricRejection) -> HttpResponse:
@@ -320,7 +322,7 @@ def _query_parameter(request: HttpRequest, name: str) -> str:
 def _unknown_metric(name: str) -> MetricRejection:
     return MetricRejection(
         reason=MetricReason.UNKNOWN_METRIC,
-        message=f'There is no metric "{name}". Correct its name, or add it to the adapter\'s metrics.',
+        message=f'Unknown metric "{name}". Correct the name, or add it to the adapter\'s metrics.',
     )
 
 
@@ -331,4 +333,7 @@ def _rejection_response(rejection: MetricRejection) -> HttpResponse:
 def _forbidden(user: str, wanted: AccessAttributes, why: str) -> str:
     what = wanted.path or f"{wanted.resource}.{wanted.group}"
     where = f' in the namespace "{wanted.namespace}"' if wanted.namespace else ""
-    return f'User "{user}" may not get {what}{where}{f": {why}" if why else ""}. Grant the right.'
+    return (
+        f'User "{user}" may not get {what}{where}{f": {why}" if why else ""}. Grant the RBAC '
+        "permission."
+    )

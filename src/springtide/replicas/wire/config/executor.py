@@ -32,36 +32,41 @@ _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 class ProcessExecutorEntry(Strict, frozen=True, kw_only=True):
-    """Local processes; `{index}` is replaced by the member index."""
-
     command: tuple[str, ...]
+    """Program and arguments. `{index}` is replaced here and in the next three fields."""
     environment: dict[str, str] = {}
+    """Environment variables."""
     directory: str = ""
+    """Working directory."""
     log: str = ""
+    """File to append output to."""
     stop_signal: Literal["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"] = "SIGTERM"
+    """Signal that stops a member."""
 
 
 class SystemdEntry(Strict, frozen=True, kw_only=True):
-    """Instances of a template unit, such as `chat@.service`."""
-
     template: str
+    """Template unit, such as `chat@.service`."""
     user: bool = False
+    """Use the user's service manager."""
 
 
 class ExecEntry(Strict, frozen=True, kw_only=True):
-    """One command that scales and one that lists the members."""
-
     command: tuple[str, ...]
+    """Command that scales."""
     observe: tuple[str, ...]
+    """Command that lists members."""
 
 
 class WebhookEntry(Strict, frozen=True, kw_only=True):
-    """One URL that scales and one that lists the members."""
-
     url: str
+    """URL that scales."""
     observe_url: str
+    """URL that lists members."""
     token_file: str = ""
+    """File with the bearer token to send."""
     headers: dict[str, str] = {}
+    """Additional HTTP headers."""
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
@@ -69,10 +74,15 @@ class KubeScaleEntry(Strict, frozen=True, kw_only=True):
     """Only StatefulSets are supported, because they delete the highest index first."""
 
     namespace: str
+    """Workload namespace."""
     name: str
+    """Workload name."""
     kind: Literal["StatefulSet"] = "StatefulSet"
+    """Workload kind."""
     kubeconfig: str = ""
+    """Kubeconfig file. Default: in-cluster."""
     context: str = ""
+    """Kubeconfig context."""
 
 
 class ExecutorEntry(Strict, frozen=True, kw_only=True):
@@ -103,25 +113,39 @@ BY_INDEX: Final = frozenset({"process", "systemd"})
 
 class ExecutorBoundsEntry(Strict, frozen=True, kw_only=True):
     min: int = 1
+    """Minimum members."""
     max: int
+    """Maximum members. Those above it still drain first."""
 
 
 class PrometheusSourceEntry(PrometheusEntry, frozen=True, kw_only=True):
     expected_series: tuple[str, ...] = ("hpa_expect_replicas", "hpa_expect_replicas_count")
+    """Names of the desired count."""
     index_series: tuple[str, ...] = ("hpa_stateful_index", "hpa_stateful_index_count")
+    """Names of the floor."""
     generation_series: tuple[str, ...] = ("hpa_status_generation", "hpa_status_generation_count")
+    """Names of the status generation."""
     target_label: str = "hpa_target_name"
+    """Label that holds the workload's name."""
     namespace_label: str = "k8s_namespace_name"
+    """Label that holds the namespace."""
     member_label: str = "instance"
+    """Label that distinguishes members."""
     max_age: str = "60s"
+    """Older data is ignored."""
     coverage: Literal["members", "none"] = "members"
+    """`none` trusts the floor even if some members do not report."""
 
 
 class EtcdSourceEntry(EtcdEntry, frozen=True, kw_only=True):
     kind: str = "StatefulSet"
+    """The members' `workload.kind`."""
     api_version: str = "apps/v1"
+    """The members' `workload.apiVersion`."""
     environment: str = ""
+    """The members' `workload.environment`."""
     max_age: str = "60s"
+    """Older data is ignored."""
 
 
 class SourceEntry(Strict, frozen=True, kw_only=True):
@@ -138,29 +162,40 @@ class ExecutorDocument(Strict, frozen=True, kw_only=True):
     kind: Literal["ReplicasExecutorConfiguration"] = KIND
     metadata: dict[str, object] = {}
     workload: str
+    """The members' `workload.name`."""
     namespace: str = ""
+    """Count only members of this namespace."""
     executor: ExecutorEntry
+    """Exactly one executor."""
     source: SourceEntry
+    """Exactly one of `prometheus` and `etcd`."""
     bounds: ExecutorBoundsEntry
     state_directory: str
+    """Directory for this executor's exclusive use."""
     bind_address: str = "127.0.0.1:9397"
+    """Listen address."""
     interval: str = "5s"
+    """Polling interval; one second during a change."""
     call_timeout: str = "10s"
+    """After this time, a call's outcome is unknown."""
     settle: str = "30s"
+    """Delay before retrying a call with an unknown outcome."""
     grace: str = "30s"
+    """A member that takes longer to stop is reported."""
     force_after: str = ""
+    """Kill it after this time, at least `grace`. For `process` and `systemd` only."""
 
 
 def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
-    """Decode and validate the document, or raise `InvalidDocument`."""
+    """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, ExecutorDocument, origin=origin)
     if not 1 <= len(document.workload) <= NAME_CHARS_MAX:
-        reason = "this is no name; write what the members call themselves in hpa_target_name."
+        reason = "invalid workload name; use the members' hpa_target_name label."
         raise origin.fault(("workload",), reason)
     if not document.state_directory:
-        reason = "what was applied must outlive a restart; name a folder for this workload alone."
+        reason = "a directory is required to persist state; use a separate one per workload."
         raise origin.fault(("stateDirectory",), reason)
     _check_bounds(document.bounds, origin)
     _check_times(document, origin)
@@ -171,10 +206,10 @@ def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
 
 def _check_bounds(bounds: ExecutorBoundsEntry, origin: Origin) -> None:
     if not 1 <= bounds.min <= REPLICAS_MAX:
-        reason = f"{bounds.min} cannot be; write 1 to {REPLICAS_MAX}."
+        reason = f"{bounds.min} is out of range; use 1 to {REPLICAS_MAX}."
         raise origin.fault(("bounds", "min"), reason)
     if not bounds.min <= bounds.max <= REPLICAS_MAX:
-        reason = f"{bounds.max} cannot be; write {bounds.min} to {REPLICAS_MAX}."
+        reason = f"{bounds.max} is out of range; use {bounds.min} to {REPLICAS_MAX}."
         raise origin.fault(("bounds", "max"), reason)
 
 
@@ -190,21 +225,21 @@ def _check_times(document: ExecutorDocument, origin: Origin) -> None:
         return
     grace_s = seconds(document.grace, ("grace",), origin=origin)
     if seconds(document.force_after, ("forceAfter",), origin=origin) < grace_s:
-        reason = f'"{document.force_after}" is less than the grace; write {document.grace} or more.'
+        reason = f'"{document.force_after}" is shorter than grace; use {document.grace} or more.'
         raise origin.fault(("forceAfter",), reason)
     if not BY_INDEX.intersection(document.executor.given):
-        reason = "members are killed by process and systemd alone; leave it out."
+        reason = "only the process and systemd executors can kill members; remove this field."
         raise origin.fault(("forceAfter",), reason)
 
 
 def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
     if len(entry.given) != 1:
-        count = "none is" if not entry.given else f"{' and '.join(entry.given)} are"
-        raise origin.fault(("executor",), f"{count} there; write one of {', '.join(KINDS)}.")
+        count = "no executor is" if not entry.given else f"{' and '.join(entry.given)} are"
+        raise origin.fault(("executor",), f"{count} set; use exactly one of {', '.join(KINDS)}.")
     if entry.process is not None:
         _check_command(entry.process.command, ("executor", "process", "command"), origin)
     if entry.systemd is not None and not _TEMPLATE.fullmatch(entry.systemd.template):
-        reason = f'"{entry.systemd.template}" is no template; write it like chat@.service.'
+        reason = f'"{entry.systemd.template}" is not a template unit; use the form chat@.service.'
         raise origin.fault(("executor", "systemd", "template"), reason)
     if entry.exec is not None:
         _check_command(entry.exec.command, ("executor", "exec", "command"), origin)
@@ -217,14 +252,14 @@ def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
 
 def _check_command(command: tuple[str, ...], path: FieldPath, origin: Origin) -> None:
     if not command or not command[0]:
-        raise origin.fault(path, "nothing can be run; write a list of program and arguments.")
+        raise origin.fault(path, "the command is empty; list the program and its arguments.")
     if any("\0" in each for each in command):
-        raise origin.fault(path, "a zero character ends a text for the system; leave it out.")
+        raise origin.fault(path, "arguments cannot contain a NUL character; remove it.")
 
 
 def _check_sources(source: SourceEntry, origin: Origin) -> None:
     if (source.prometheus is None) == (source.etcd is None):
-        reason = "one source says what is wanted; write either source.prometheus or source.etcd."
+        reason = "exactly one source is required; set either source.prometheus or source.etcd."
         raise origin.fault(("source",), reason)
     if source.prometheus is not None:
         _check_source(source.prometheus, origin)
@@ -243,7 +278,7 @@ def _check_source(entry: PrometheusSourceEntry, origin: Origin) -> None:
         ("generationSeries", entry.generation_series),
     ):
         if not 1 <= len(series) <= SERIES_MAX or not all(map(_SERIES.fullmatch, series)):
-            reason = f"write 1 to {SERIES_MAX} names of series of letters, digits, _ and :."
+            reason = f"expected 1 to {SERIES_MAX} series names made of letters, digits, _ and :."
             raise origin.fault((*path, name), reason)
     for name, label in (
         ("targetLabel", entry.target_label),
@@ -251,5 +286,5 @@ def _check_source(entry: PrometheusSourceEntry, origin: Origin) -> None:
         ("memberLabel", entry.member_label),
     ):
         if not _LABEL.fullmatch(label):
-            reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
+            reason = f'"{label}" is not a valid Prometheus label; use letters, digits and _.'
             raise origin.fault((*path, name), reason)

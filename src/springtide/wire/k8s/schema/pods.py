@@ -46,8 +46,12 @@ class ImageVolume(ApiStruct, frozen=True):
     reference: str = ""
 
 
+class EmptyDir(ApiStruct, frozen=True):
+    medium: str = ""
+
+
 class Volume(ApiStruct, frozen=True):
-    """The volume sources that affect scheduling; `image` affects only scoring."""
+    """The volume sources that affect filtering, scoring or scale-down."""
 
     name: str = ""
     persistent_volume_claim: ClaimSource | None = None
@@ -58,6 +62,8 @@ class Volume(ApiStruct, frozen=True):
     iscsi: IscsiDisk | None = None
     azure_disk: AzureDisk | None = None
     image: ImageVolume | None = None
+    host_path: Present | None = None
+    empty_dir: EmptyDir | None = None
 
     @property
     def decides(self) -> bool:
@@ -146,6 +152,7 @@ class PodSpec(ApiStruct, frozen=True):
     workload_ref: WorkloadRef | None = None
     scheduling_group: SchedulingGroup | None = None
     active_deadline_seconds: int | None = None
+    termination_grace_period_seconds: int | None = None
 
 
 class Terminated(ApiStruct, frozen=True):
