@@ -22,6 +22,7 @@ ResultT = TypeVar("ResultT")
 
 STDIN: Final = "-"
 REQUEST_TIMEOUT: Final = "30s"
+OPTIMIZE_S: Final = 5.0
 NODE_POLICIES: Final = ("binpack", "spread", "fragmentation")
 DEVICE_POLICIES: Final = (
     "binpack",
@@ -324,6 +325,38 @@ groups_option: Final = click.option(
 def policy_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the options for default placement policies and the device model."""
     return _NODE_POLICY(_DEVICE_POLICY(_STRICT_HAMI(_DEVICE_MODEL(command))))
+
+
+def optimize_options(effect: str) -> Callable[[Callable[..., ResultT]], Callable[..., ResultT]]:
+    """Add `--optimize` and its timeout as one argument, `optimize_s`, which is None if it is off."""
+    goal = click.option(
+        "--optimize", type=SuggestingChoice(("cost",)), help=f"{effect} Every group needs a price."
+    )
+    timeout = click.option(
+        "--optimize-timeout",
+        type=DurationParam(),
+        help=f"Time limit of --optimize, after which the best result so far is used.  [default: {OPTIMIZE_S:g}s]",
+    )
+
+    def decorate(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+        @wraps(command)
+        def with_limit(
+            *arguments: Any, optimize: str | None, optimize_timeout: float | None, **rest: Any
+        ) -> ResultT:
+            if optimize_timeout is not None and not optimize:
+                raise click.UsageError("--optimize-timeout requires --optimize cost.")
+            if optimize_timeout == 0:
+                raise click.UsageError("--optimize-timeout must be positive, for example 5s.")
+            for name in ("balance_similar_groups", "balance_similar_node_groups"):
+                if optimize and rest.get(name):
+                    flag = name.replace("_", "-")
+                    raise click.UsageError(f"--optimize and --{flag} are mutually exclusive.")
+            seconds = (optimize_timeout or OPTIMIZE_S) if optimize else None
+            return command(*arguments, optimize_s=seconds, **rest)
+
+        return goal(timeout(with_limit))
+
+    return decorate
 
 
 def display_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from springtide.apps.plan.gang_report import gang_report, limited_by, summarize_blocked_gangs
@@ -83,6 +84,7 @@ def compose(
         extenders=extenders,
         problems=problem_reports(problems),
         input=read,
+        price=UNSET if plan.price is None or not plan.steps else plan.price,
     )
 
 
@@ -241,11 +243,12 @@ def _why_not(
     if limited is not None:
         return f"would help, but {with_detail(limited)}"
     of_gangs = limited_by(plan.gangs, name)
-    if of_gangs or objections:
+    is_outbid = sum(count for _, count in objections) < len(plan.assigned)
+    if of_gangs or (objections and not is_outbid):
         return of_gangs or _format_rejections(objections)
     if item.size >= item.group.max_size:
         return f"max node group size reached: {item.size} of at most {item.group.max_size} nodes"
-    return "not needed"
+    return "not part of the cheapest mix" if is_outbid else "not needed"
 
 
 def _expander_reason(name: str, steps: Iterable[PlanStep]) -> str:

@@ -130,8 +130,27 @@ class GangReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     remedy: str = ""
 
 
+class OptimizationReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The result of `--optimize cost`. Prices are per hour.
+
+    No new nodes that run the same pods cost less than `lower_bound`, and `gap` is the fraction of the
+    price above it. `greedy_pods` were placed without optimization. `pending_without_hints` pods would
+    not fit the planned nodes if the placement policies alone chose where pods go.
+    """
+
+    greedy_price: float
+    lower_bound: float
+    gap: float
+    is_timed_out: bool
+    greedy_pods: tuple[str, ...]
+    pending_without_hints: int
+
+
 class PlanReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The result of `springtide plan`. If `is_satisfied`, every pending pod can run."""
+    """The result of `springtide plan`. If `is_satisfied`, every pending pod can run.
+
+    `price` is the hourly price of the added nodes; it is absent unless they all have one.
+    """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
     kind: Literal["Plan"] = "Plan"
@@ -147,3 +166,5 @@ class PlanReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     extenders: tuple[ExtenderReport, ...] = ()
     problems: tuple[ProblemReport, ...]
     input: InputReport
+    price: float | msgspec.UnsetType = msgspec.UNSET
+    optimization: OptimizationReport | msgspec.UnsetType = msgspec.UNSET

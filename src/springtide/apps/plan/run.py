@@ -55,6 +55,8 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
     manner: ScaleUpOptions = ScaleUpOptions()
     calls: ExtenderCallOptions | None = None
     namespace: str = ""
+    optimize_s: float | None = None
+    """Search for the cheapest plan for at most this long."""
 
 
 def run(
@@ -79,10 +81,14 @@ def run(
     ) as state:
         onlooker.progress.begin("Planning: existing nodes")
         prices = PriceModel(cluster_size=state.picture.ledger.count)
-        result = plan(
-            replace(_plan_input(state, request, clock), progress=onlooker.progress),
-            build_expanders(request.expanders, prices=prices, rng=rng),
-        )
+        inputs = replace(_plan_input(state, request, clock), progress=onlooker.progress)
+        chain = build_expanders(request.expanders, prices=prices, rng=rng)
+        if request.optimize_s is None:
+            result, optimization = plan(inputs, chain), None
+        else:
+            from springtide.apps.plan.cost import optimize  # noqa: PLC0415 - HiGHS is slow to load
+
+            result, optimization = optimize(inputs, chain, request.optimize_s)
     log_plan(result, state.picture, onlooker.tell)
     snapshot, frameworks, account = state.picture, state.judges, state.heard.account()
     notes = (
@@ -93,7 +99,7 @@ def run(
         *exceeded_quota_notes(snapshot.ledger.quotas),
         *account.notes,
     )
-    return compose(
+    report = compose(
         result,
         snapshot,
         read=input_report(found, notes),
@@ -107,6 +113,7 @@ def run(
         remedies=remedies(result.obstacles, frameworks, state.families, snapshot)
         | webhook_remedies(result.obstacles, state.device_models),
     )
+    return replace(report, optimization=optimization or msgspec.UNSET)
 
 
 def _plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:

@@ -17,6 +17,7 @@ from springtide.cli.options import (
     filename_option,
     group_by_label_option,
     groups_option,
+    optimize_options,
     policy_options,
     resolve_inputs,
 )
@@ -52,7 +53,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     "plan",
     cls=SectionedCommand,
     sections={
-        "Scale-up": "--expander --seed --enforce-* --balance-* --balancing-*",
+        "Scale-up": "--expander --seed --optimize* --enforce-* --balance-* --balancing-*",
         "Limit": "--max-*",
         "Extender": "--call-extenders --extender-*",
     },
@@ -81,6 +82,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
 @click.option(
     "--seed", type=int, default=0, show_default=True, help="Seed for the random expander."
 )
+@optimize_options("Choose the cheapest mix of nodes across all groups.")
 @click.option(
     "--max-nodes-total",
     type=click.IntRange(min=0),
@@ -186,6 +188,7 @@ def plan(
     output: Output,
     expander: tuple[str, ...],
     seed: int,
+    optimize_s: float | None,
     max_nodes_total: int,
     max_nodes_per_step: int,
     max_cores_total: int,
@@ -224,6 +227,7 @@ def plan(
             namespace=cluster.namespace,
             expanders=expander,
             seed=seed,
+            optimize_s=optimize_s,
             nodes_total_max=max_nodes_total,
             nodes_per_step_max=max_nodes_per_step,
             cores_total_max=max_cores_total,

@@ -50,6 +50,7 @@ class PlanArgs(msgspec.Struct, frozen=True, kw_only=True):
     is_strict_tls: bool = False
     others_total_max: tuple[tuple[str, int], ...] = ()
     raises_to_minimum: bool = False
+    optimize_s: float | None = None
 
 
 class OutputOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -98,6 +99,7 @@ def _request(question: PlanArgs) -> PlanRequest:
     return PlanRequest(
         namespace=question.namespace,
         expanders=question.expanders,
+        optimize_s=question.optimize_s,
         policies=PlacementPolicies(
             node=question.node_policy,
             device=question.device_policy,

@@ -12,6 +12,7 @@ from springtide.apps.plan.report import NodeReport, PlanReport, StuckReport
 from springtide.cli.output.layout import paragraph, table
 from springtide.cli.output.names import abbreviate, workloads
 from springtide.state.report import NotEvaluated, ProblemReport
+from springtide.state.text import format_price, pluralize
 
 ROWS_MAX: Final = 20
 INDENT: Final = "  "
@@ -42,6 +43,7 @@ def render(report: PlanReport, times: CommandTimings, style: TableStyle) -> str:
     sections = (
         _summary(report, style),
         _scale_ups(report, style),
+        [line for text in _price(report, style) for line in paragraph(text, width=style.width)],
         _new_nodes(report, style),
         _not_chosen(report, style),
         _fitting(report, style),
@@ -71,6 +73,33 @@ def _scale_ups(report: PlanReport, style: TableStyle) -> list[str]:
         if group.size_after > group.size_before
     ]
     return rows_table(("GROUP", "NODES", "PODS", "WHY"), rows, style, colour="green")
+
+
+def _price(report: PlanReport, style: TableStyle) -> Iterator[str]:
+    if report.price is msgspec.UNSET:
+        return
+    price, found = f"The new nodes cost {format_price(report.price)} per hour", report.optimization
+    if found is msgspec.UNSET:
+        yield f"{price}."
+        return
+    if report.price < found.greedy_price:
+        saving = 1 - report.price / found.greedy_price
+        yield f"{price}, {saving:.1%} less than the greedy plan's {format_price(found.greedy_price)}."
+    else:
+        yield f"{price}, the same as the greedy plan."
+    yield f"The lower bound is {format_price(found.lower_bound)} (gap {found.gap:.1%})."
+    if found.is_timed_out:
+        yield "The search reached its time limit; a longer --optimize-timeout may narrow the gap."
+    if found.greedy_pods:
+        pods = _pods(found.greedy_pods, style)
+        yield f"Placed greedily, because the optimizer cannot express their constraints: {pods}."
+    if found.pending_without_hints:
+        yield (
+            f"Without the placement hints of 'springtide autoscaler --optimize cost', the configured "
+            f"policy leaves {pluralize(found.pending_without_hints, 'pod')} pending on these nodes."
+        )
+    else:
+        yield "The configured policy fits these pods on these nodes even without placement hints."
 
 
 def _new_nodes(report: PlanReport, style: TableStyle) -> list[str]:

@@ -22,10 +22,15 @@ class ExactFit:
         self._answers_max = answers_max
         self._answers: dict[tuple[PodDeviceRequest, DeviceView, Ranks], Allocation | Rejection] = {}
 
-    def on_row(self, ask: PodDeviceRequest, row: int) -> Allocation | Rejection:
+    def on_row(
+        self, ask: PodDeviceRequest, row: int, preferred: tuple[int, ...] = ()
+    ) -> Allocation | Rejection:
         """Return the placement on a row as it is now; its devices must be registered."""
         view = self._ledger.view(row, ask.family)
         assert view is not None
+        if preferred:
+            ranks = tuple(int(each not in preferred) for each in range(len(view.uses)))
+            return self._families[ask.family].place(ask, view, ranks=ranks)
         return self.on(ask, view)
 
     def on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:

@@ -169,6 +169,16 @@ class ClassTables:
             table.refuse(row, result)
         return result
 
+    def place_preferring(
+        self, pod_class: PodClass, row: int, devices: tuple[int, ...]
+    ) -> Placement | Rejection:
+        """Like `place`, but try the devices at these positions first. All checks still apply."""
+        if devices and self.table(pod_class).code[row] == FITS:
+            result = self.allocate(pod_class, row, devices)
+            if isinstance(result, Placement):
+                return result
+        return self.place(pod_class, row)
+
     def prove(self, pod_class: PodClass, rows: Rows) -> None:
         """Confirm or reject these rows by exact placement, and cache the results."""
         table = self.table(pod_class)
@@ -176,7 +186,9 @@ class ClassTables:
             if isinstance(self.place(pod_class, row), Placement):
                 table.prove(row)
 
-    def allocate(self, pod_class: PodClass, row: int) -> Placement | Rejection:
+    def allocate(
+        self, pod_class: PodClass, row: int, preferred: tuple[int, ...] = ()
+    ) -> Placement | Rejection:
         """Allocate devices on a row without running the other filters."""
         claims = self._claimed(pod_class, row)
         if isinstance(claims, Rejection):
@@ -186,7 +198,7 @@ class ClassTables:
         for ask in self.asks_of(pod_class):
             if pod_class.allows_plain_nodes and ask.family not in self.ledger.inventories_at(row):
                 continue
-            result = self._exact.on_row(ask, row)
+            result = self._exact.on_row(ask, row, preferred)
             if isinstance(result, Rejection):
                 return result
             inventory = self.ledger.devices[ask.family].inventory_at(row)

@@ -18,6 +18,7 @@ from springtide.engine.scaleup.decision import GroupScaleUp, ScaleUpDecision
 from springtide.engine.scaleup.estimation_context import EstimationContext
 from springtide.engine.scaleup.estimator import NewNode
 from springtide.engine.scaleup.expander import ExpansionOption
+from springtide.engine.scaleup.plan_types import PodAssignment
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 
@@ -92,6 +93,30 @@ def apply_min_sizes(
     applied = AppliedScaleUp(names=tuple(map(_names, growths)), placed=_add_nodes(growths, picture))
     _fill_up(waiting, first, applied.placed, picture=picture)
     return applied
+
+
+def apply_layout(
+    growth: GroupScaleUp, nodes: Sequence[Sequence[PodAssignment]], context: ApplyContext
+) -> dict[str, list[PodAssignment]]:
+    """Add the nodes, and return by name the pods that pass all filters there."""
+    return {
+        name: place_assigned(pods, context.starts[growth.name].add(name), context)
+        for name, pods in zip(_names(growth), nodes, strict=True)
+    }
+
+
+def place_assigned(
+    pods: Iterable[PodAssignment], row: int, context: ApplyContext
+) -> list[PodAssignment]:
+    """Place pods on a row, preferring their assigned devices, and return those that fit."""
+    placed = []
+    for each in pods:
+        pod_class = context.classifier.classify(each.pod)
+        placement = context.tables.place_preferring(pod_class, row, each.devices)
+        if isinstance(placement, Placement):
+            context.overlay.hold(holding_of(each.pod.uid, pod_class, placement))
+            placed.append(each)
+    return placed
 
 
 def _add_nodes(growths: Sequence[GroupScaleUp], picture: ApplyContext) -> dict[str, list[Pod]]:

@@ -1,6 +1,6 @@
 """Input and result types of the scale-up planner."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -36,10 +36,22 @@ class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
     closed: Rejection | None = None
 
 
+class PodAssignment(msgspec.Struct, frozen=True):
+    """A pod, and the positions of the devices that it should get on its node."""
+
+    pod: Pod
+    devices: tuple[int, ...] = ()
+
+
+NodeLayout = Mapping[str, Sequence[Sequence[PodAssignment]]]
+"""By group name, new nodes with their pods."""
+
+
 class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     """The input of a plan. `pending` includes the pods of `gangs`.
 
-    The plan never relies on preemption; `evictable` is used only for messages.
+    The plan never relies on preemption; `evictable` is used only for messages. It starts by
+    adding the nodes of `layout`. Pods with a UID in `settled` already have capacity reserved.
     """
 
     tables: ClassTables
@@ -52,6 +64,8 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     manner: ScaleUpOptions = ScaleUpOptions()
     evictable: EvictablePods = EvictablePods(residents=PodsByNode())
     progress: ProgressReporter = NullProgress()
+    layout: NodeLayout = {}
+    settled: frozenset[str] = frozenset()
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,7 +105,8 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     `objections` counts each group's rejected pods by reason. `stuck` has the unschedulable pods,
     except those of unmet gangs, which are in `gangs`. `short` has the groups that could not reach
-    their minimum size, with the reason.
+    their minimum size, with the reason. `assigned` has the devices of the pods that were placed as
+    the input's layout says, by UID.
     """
 
     fitting: tuple[tuple[Pod, str], ...]
@@ -101,6 +116,15 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
     sizes: tuple[tuple[str, int, int], ...]
     short: tuple[tuple[str, Rejection], ...] = ()
     gangs: tuple[GangResult, ...] = ()
+    assigned: Mapping[str, tuple[int, ...]] = {}
+
+    @property
+    def price(self) -> float | None:
+        """Return the hourly price of the added nodes, or None if one of them has no price."""
+        prices = {step.group.name: step.group.price for step in self.steps}
+        added = [(prices[name], after - size) for name, size, after in self.sizes if after > size]
+        known = [price * count for price, count in added if price is not None]
+        return round(sum(known, 0.0), 6) if len(known) == len(added) else None
 
     @property
     def obstacles(self) -> tuple[UnschedulablePods, ...]:

@@ -22,6 +22,7 @@ from springtide.engine.scaleup.apply import (
     AppliedScaleUp,
     ApplyContext,
     apply_decision,
+    apply_layout,
     apply_min_sizes,
 )
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
@@ -78,6 +79,7 @@ class _Planner:
     def __init__(self, situation: PlanInput, chain: Sequence[Expander]) -> None:
         self.situation = situation
         self.chain = chain
+        self.settled = situation.settled
         self.tables = situation.tables
         self.progress = situation.progress
         self.overlay = Overlay(self.tables.ledger)
@@ -97,6 +99,8 @@ class _Planner:
 
     def run(self) -> ScaleUpPlan:
         """Fill existing nodes, scale up in rounds, and explain the remaining pods."""
+        assigned = self._apply_layout()
+        self.settled = self.settled.union(assigned)
         allocation = allocate_gangs(self.situation.pending, self.situation.gangs, self)
         if self.situation.manner.raises_to_minimum:
             allocation = self._raise(allocation)
@@ -119,6 +123,7 @@ class _Planner:
             ),
             short=self.short,
             gangs=gangs,
+            assigned=assigned,
         )
 
     # PlacementTarget interface
@@ -136,6 +141,8 @@ class _Planner:
         """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
         classifier = self.situation.classifier
         self.asking.forget()
+        if self.settled:
+            pods = [pod for pod in pods if pod.uid not in self.settled]
         left = self._fill(pods, domain)
         if domain is not None and not domain.groups:
             return left
@@ -175,6 +182,20 @@ class _Planner:
         self.course.commit()
 
     # Scale-up
+
+    def _apply_layout(self) -> dict[str, tuple[int, ...]]:
+        """Add the nodes of the layout, and return the devices of the pods that really fit them."""
+        assigned: dict[str, tuple[int, ...]] = {}
+        for group, nodes in self.situation.layout.items():
+            self.asking.ask(())
+            size = self.course.sizes[group]
+            scale_up = GroupScaleUp(name=group, size_before=size, size_after=size + len(nodes))
+            placed = apply_layout(scale_up, nodes, self._picture())
+            self._record(scale_up, tuple(placed), why="part of the cheapest mix")
+            for name, pods in placed.items():
+                self.course.place((each.pod, name) for each in pods)
+                assigned |= {each.pod.uid: each.devices for each in pods}
+        return assigned
 
     def _grow(
         self, remaining: Sequence[PodBatch], domain: TopologyDomain | None

@@ -122,6 +122,16 @@ class CapacityTracker:
         if self._quotas:
             self._take(template.node, node_counts(template.node, template.inventories), count)
 
+    def constraints(self, templates: Sequence[NodeTemplate]) -> Iterator[tuple[list[int], int]]:
+        """Yield for each limit what a node of each template takes, and how much is left."""
+        for quota, left in zip(self._quotas, self._left, strict=True):
+            counts = [
+                node_counts(each.node, each.inventories) if quota.covers(each.node) else {}
+                for each in templates
+            ]
+            for name, amount in left.items():
+                yield [each.get(name, 0) for each in counts], max(0, amount)
+
     def fork(self) -> Self:
         """Return an independent copy."""
         return copy(self)

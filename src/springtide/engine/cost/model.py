@@ -1,0 +1,177 @@
+"""Translates pods and node templates into numbers, and a packing back into placements.
+
+Sizes come from the placement engine's own allocation on an empty node. The numbers leave out rules
+such as card topology and MIG geometry, so they may be optimistic but never exclude a real packing.
+"""
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Container, Iterable, Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from springtide.engine.cost.problem import Floats, NodeType, Pattern, fit_count
+from springtide.engine.devices.family import PodDeviceRequest
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.batches import PodBatch
+from springtide.engine.scaleup.device_states import FREE
+from springtide.engine.scaleup.estimation_context import EstimationContext
+from springtide.engine.scaleup.estimator import distinguishes_nodes, has_exclusive_volumes
+from springtide.engine.scaleup.plan_types import PodAssignment
+from springtide.model.device import Device, DeviceShare, DeviceView
+from springtide.model.pod import Pod
+from springtide.model.rejection import Rejection
+from springtide.model.resources import AmountList, amounts
+
+SHAPES_MAX: Final = 200
+
+
+class _Footprint(msgspec.Struct, frozen=True):
+    """What a pod takes from a node: resources, and a share of `width` cards."""
+
+    amounts: AmountList = ()
+    width: int = 0
+    share: tuple[int, int, int] = (0, 0, 0)
+
+
+class _InexpressibleError(Exception):
+    """A pod's use of a node cannot be described by a footprint."""
+
+
+class CostModel:
+    """`shapes` lists pods with equal footprints, and `types` has one entry per template.
+
+    Pods whose constraints the numbers cannot express are in no shape.
+    """
+
+    def __init__(
+        self, batches: Iterable[tuple[PodBatch, int | None]], starts: Sequence[EstimationContext]
+    ) -> None:
+        """A batch that comes with a priority may use only the groups of that priority."""
+        by_footprints: dict[tuple[_Footprint | None, ...], list[Pod]] = defaultdict(list)
+        for batch, priority in batches:
+            with suppress(_InexpressibleError):
+                footprints = tuple(_footprint(batch.pod_class, priority, each) for each in starts)
+                if any(footprints):
+                    by_footprints[footprints] += batch.pods
+        common = sorted(by_footprints, key=lambda each: -len(by_footprints[each]))[:SHAPES_MAX]
+        resources = sorted(
+            {name for shape in common for each in shape if each for name, _ in each.amounts}
+        )
+        self.shapes = [by_footprints[each] for each in common]
+        self.demand: Floats = np.array([len(pods) for pods in self.shapes], float)
+        self.types = [
+            _node_type(start, [shape[index] for shape in common], resources)
+            for index, start in enumerate(starts if common else ())
+        ]
+
+    def assign(
+        self, nodes: Iterable[Pattern], staying: Container[str] = ()
+    ) -> Iterator[tuple[int, list[PodAssignment]]]:
+        """Yield the type and the pods of each node that gets any, except for the `staying` UIDs."""
+        queues = [deque(pod for pod in pods if pod.uid not in staying) for pods in self.shapes]
+        for pattern in nodes:
+            node, pods = self.types[pattern.type], []
+            # A card whose cores are used up rejects even pods that request none, so they go first.
+            for shape in sorted(
+                np.flatnonzero(pattern.counts), key=lambda each: node.shares[each, 1] > 0
+            ):
+                left = pattern.cards[:, shape].copy()
+                for _ in range(min(int(pattern.counts[shape]), len(queues[shape]))):
+                    cards = np.argsort(-left, kind="stable")[: int(node.widths[shape])]
+                    left[cards] -= 1
+                    pods.append(PodAssignment(queues[shape].popleft(), tuple(cards.tolist())))
+            if pods:
+                yield pattern.type, pods
+
+
+def _footprint(
+    pod_class: PodClass, priority: int | None, start: EstimationContext
+) -> _Footprint | None:
+    """Return None if the template rejects the class."""
+    tables = start.tables
+    if (
+        distinguishes_nodes(pod_class)
+        or pod_class.ports
+        or has_exclusive_volumes(pod_class, tables.framework.storage)
+        or tables.claims_devices(pod_class)
+    ):
+        raise _InexpressibleError
+    if start.verdicts[pod_class] is not None or priority not in (
+        None,
+        start.template.group.priority,
+    ):
+        return None
+    allocatable, framework = (
+        amounts(start.template.node.allocatable),
+        tables.framework_of(pod_class),
+    )
+    counted = tuple(
+        (name, amount)
+        for name, amount in pod_class.amounts
+        if allocatable.get(name) and framework.counts(name, pod_class.framework)
+    )
+    views = start.devices.views(FREE)
+    asks = [
+        ask for ask in pod_class.asks if any(ask.family == each.inventory.family for each in views)
+    ]
+    if not asks:
+        return _Footprint(counted)
+    if len(views) > 1:
+        raise _InexpressibleError
+    return _Footprint(counted, *_card_use(asks[0], views[0], tables))
+
+
+def _card_use(
+    ask: PodDeviceRequest, view: DeviceView, tables: ClassTables
+) -> tuple[int, tuple[int, int, int]]:
+    """Return the number of cards that a request takes, and its share of each."""
+    devices, allocation = view.inventory.devices, tables.place_on(ask, view)
+    if (
+        isinstance(allocation, Rejection)
+        or sum(map(bool, allocation.containers)) != 1
+        or len({(each.memory_mib, each.cores, each.slots, each.mode) for each in devices}) > 1
+    ):
+        raise _InexpressibleError
+    shares = tables.families[ask.family].shares(allocation, view.inventory)
+    share, card = shares[0], devices[0]
+    if sum(len(each.occupied) for each in shares) > 1:
+        raise _InexpressibleError
+    if share.occupied:
+        return len(shares), (share.memory_mib, 0, 1)
+    shared = view.plus(tuple(DeviceShare(position=index) for index in range(len(devices))))
+    is_exclusive = isinstance(tables.place_on(ask, shared), Rejection)
+    memory_mib, cores = min(share.memory_mib, card.memory_mib), min(share.cores, card.cores)
+    return len(shares), (memory_mib, cores, card.slots if is_exclusive else share.slots)
+
+
+def _node_type(
+    start: EstimationContext, footprints: Sequence[_Footprint | None], resources: Sequence[str]
+) -> NodeType:
+    free = Counter(amounts(start.template.node.allocatable))
+    for daemon in start.standing:
+        free.subtract(dict(daemon.amounts))
+    capacity = np.array([max(0, free[name]) for name in resources], float)
+    devices = [each for view in start.devices.views(FREE) for each in view.inventory.devices]
+    card = devices[0] if devices else Device(id="")
+    card_capacity = np.array([card.memory_mib, card.cores, card.slots], float)
+    taken = [each or _Footprint() for each in footprints]
+    sizes = np.array(
+        [[dict(each.amounts).get(name, 0) for name in resources] for each in taken], float
+    )
+    shares = np.array([each.share for each in taken], float)
+    widths = np.array([each.width for each in taken], float)
+    on_cards = fit_count(card_capacity, shares) * max(1, len(devices)) / np.maximum(widths, 1)
+    most = np.minimum(fit_count(capacity, sizes), np.floor(on_cards))
+    return NodeType(
+        capacity=capacity,
+        sizes=sizes,
+        pods_max=np.where([each is not None for each in footprints], most, 0),
+        cards=len(devices),
+        card_capacity=card_capacity,
+        shares=shares,
+        widths=widths,
+    )

@@ -1,0 +1,153 @@
+"""The cheapest scale-up plan.
+
+The greedy plan decides which pods get new nodes, which settles priorities, gangs and quotas. Those
+pods are packed anew, and the ordinary planner verifies that layout and places whatever it leaves out.
+The greedy plan stands unless the result runs all of its pods for no more money.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.engine.cost.bound import lower_bound
+from springtide.engine.cost.model import CostModel
+from springtide.engine.cost.problem import NodeSupply, Packing, PackingProblem
+from springtide.engine.cost.search import countdown, find_packing
+from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.engine.scaleup.batches import PodBatch, batch_pods
+from springtide.engine.scaleup.estimation_context import prepare_estimates
+from springtide.engine.scaleup.expander import Expander
+from springtide.engine.scaleup.plan_types import (
+    NodeLayout,
+    PlanInput,
+    PodAssignment,
+    ScaleUpPlan,
+    SizedGroup,
+)
+from springtide.engine.scaleup.planner import plan
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+
+
+
+class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):
+    """No new nodes that run the same pods cost less than `bound`.
+
+    `greedy_pods` were placed greedily: the model cannot express them, or the engine rejected its choice.
+    """
+
+    plan: ScaleUpPlan
+    greedy: ScaleUpPlan
+    bound: float = 0.0
+    greedy_pods: Sequence[Pod] = ()
+    is_timed_out: bool = False
+
+
+def plan_cheapest(inputs: PlanInput, chain: Sequence[Expander], timeout_s: float) -> CheapestPlan:
+    """Compute the plan, leaving the ledger unchanged. Raises `MissingPriceError`."""
+    usable, ledger = priced_templates(inputs.groups), inputs.tables.ledger
+    started_s = inputs.clock.monotonic_s()
+    greedy = plan(inputs, chain)
+    if not greedy.price:
+        return CheapestPlan(plan=greedy, greedy=greedy)
+    inputs.progress.begin("Optimizing cost")
+    remaining_s = countdown(inputs.clock, started_s, timeout_s)
+    batches = list(_batches(greedy, inputs, chain))
+    pods = [pod for batch, _ in batches for pod in batch.pods]
+    templates, classes = [each for _, each in usable], [each.pod_class for each, _ in batches]
+    model = CostModel(
+        batches, prepare_estimates(templates, inputs.tables, Overlay(ledger), classes)
+    )
+    if not model.shapes:
+        return CheapestPlan(plan=greedy, greedy=greedy, greedy_pods=pods)
+    problem = PackingProblem(
+        demand=model.demand,
+        types=model.types,
+        supplies=[_supply(item, greedy, inputs) for item, _ in usable],
+        limits=cluster_limits(usable, ledger, inputs.bounds),
+    )
+    bound = lower_bound(problem, remaining_s)
+    packing = find_packing(problem, bound, remaining_s)
+    is_timed_out = remaining_s() <= 0
+    best, modelled = greedy, {pod.uid for shape in model.shapes for pod in shape}
+    if packing is not None:
+        layout = _layout(model, packing, problem, [item.group.name for item, _ in usable])
+        verified = plan(replace(inputs, layout=layout), chain)
+        if _is_as_good(verified, greedy):
+            best = replace(verified, objections=greedy.objections)
+            modelled = set(verified.assigned)
+    return CheapestPlan(
+        plan=best,
+        greedy=greedy,
+        bound=min(bound, best.price or 0.0),
+        greedy_pods=[pod for pod in pods if pod.uid not in modelled],
+        is_timed_out=is_timed_out,
+    )
+
+
+def count_unplaced_without_hints(inputs: PlanInput, result: ScaleUpPlan) -> int:
+    """Return how many pods the placement policies leave pending if all new nodes start together."""
+    overlay = Overlay(inputs.tables.ledger)
+    templates = [template for _, template in priced_templates(inputs.groups)]
+    added = {name: after - before for name, before, after in result.sizes}
+    planned = _placed(result)
+    with overlay.trial():
+        for start in prepare_estimates(templates, inputs.tables, overlay, ()):
+            for index in range(added[start.template.group.name]):
+                start.add(start.name(index))
+        pods = [pod for pod in inputs.pending if pod.uid in planned]
+        return len(fill_nodes(pods, inputs.tables, overlay, inputs.classifier).left)
+
+
+def _batches(
+    greedy: ScaleUpPlan, inputs: PlanInput, chain: Sequence[Expander]
+) -> Iterator[tuple[PodBatch, int | None]]:
+    """Yield the pods on new nodes. With the priority expander, each keeps its group's priority."""
+    is_ranked = any(each.name == "priority" for each in chain)
+    by_priority: dict[int | None, list[Pod]] = defaultdict(list)
+    for step in greedy.steps:
+        for node in step.nodes:
+            by_priority[step.group.priority if is_ranked else None] += node.pods
+    for priority, pods in by_priority.items():
+        yield from ((batch, priority) for batch in batch_pods(pods, inputs.classifier))
+
+
+def _supply(item: SizedGroup, greedy: ScaleUpPlan, inputs: PlanInput) -> NodeSupply:
+    supply = supply_of(item)
+    added = next(after - before for name, before, after in greedy.sizes if name == item.group.name)
+    if not added:
+        return supply
+    # A cluster limit may have kept the group below its minimum size.
+    batch = min(supply.batch, added)
+    is_forced = inputs.manner.raises_to_minimum and item.size < item.group.min_size
+    return replace(supply, batch=batch, least=batch if is_forced else 0)
+
+
+def _layout(
+    model: CostModel, packing: Packing, problem: PackingProblem, names: Sequence[str]
+) -> NodeLayout:
+    layout: dict[str, list[list[PodAssignment]]] = {name: [] for name in names}
+    for index, pods in model.assign(packing.nodes):
+        layout[names[index]].append(pods)
+    for nodes, supply in zip(layout.values(), problem.supplies, strict=True):
+        if len(nodes) > supply.prepaid:
+            nodes.extend([] for _ in range(supply.prepaid + supply.batch - len(nodes)))
+    return {name: nodes for name, nodes in layout.items() if nodes}
+
+
+def _is_as_good(candidate: ScaleUpPlan, greedy: ScaleUpPlan) -> bool:
+    gangs = zip(candidate.gangs, greedy.gangs, strict=True)
+    return (
+        (candidate.price or 0.0) <= (greedy.price or 0.0)
+        and _placed(candidate) >= _placed(greedy)
+        and all(ours.is_met >= theirs.is_met for ours, theirs in gangs)
+    )
+
+
+def _placed(result: ScaleUpPlan) -> set[str]:
+    on_new = {pod.uid for step in result.steps for node in step.nodes for pod in node.pods}
+    return on_new.union(pod.uid for pod, _ in result.fitting)

@@ -1,0 +1,53 @@
+"""The prices, sizes and cluster limits of node groups, as constraints of a packing problem."""
+
+from collections.abc import Sequence
+
+from springtide.base.errors import SpringtideError
+from springtide.engine.cost.problem import NodeSupply
+from springtide.engine.scaleup.inputs import ScaleUpLimits
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scaleup.quotas import build_tracker, shared_quotas
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.ledger import Ledger
+
+_NAMES_SHOWN = 5
+
+
+class MissingPriceError(SpringtideError):
+    """A node group has no price."""
+
+
+def priced_templates(groups: Sequence[SizedGroup]) -> list[tuple[SizedGroup, NodeTemplate]]:
+    """Return the groups that have a template, with it. Raises `MissingPriceError`."""
+    usable = [(each, each.template) for each in groups if isinstance(each.template, NodeTemplate)]
+    if names := [each.group.name for each, _ in usable if each.group.price is None]:
+        more = f" and {len(names) - _NAMES_SHOWN} more" if names[_NAMES_SHOWN:] else ""
+        raise MissingPriceError(
+            f"--optimize cost needs a price for {', '.join(names[:_NAMES_SHOWN])}{more}. Set "
+            "groups[].price, the hourly price of a node, in a NodeGroups file; "
+            "'springtide groups' prints one to edit."
+        )
+    return usable
+
+
+def supply_of(item: SizedGroup) -> NodeSupply:
+    """Return the nodes that a group can provide. If it grows, it grows at least to its minimum."""
+    group = item.group
+    most = 0 if item.closed else max(0, group.max_size - item.size)
+    batch = most if group.is_zero_or_max else max(0, group.min_size - item.size)
+    return NodeSupply(price=group.price or 0.0, most=most, batch=batch, prepaid=item.upcoming)
+
+
+def cluster_limits(
+    usable: Sequence[tuple[SizedGroup, NodeTemplate]], ledger: Ledger, limits: ScaleUpLimits
+) -> list[tuple[list[int], int]]:
+    """Return for each limit what a node of each group takes, and how much is left."""
+    shared = shared_quotas(item.group for item, _ in usable)
+    tracker = build_tracker(ledger, (*limits.quotas, *shared))
+    for item, template in usable:
+        tracker.consume(template, item.absent)
+    rows = list(tracker.constraints([template for _, template in usable]))
+    if limits.nodes_total_max:
+        present = len(ledger.rows) + sum(item.absent for item, _ in usable)
+        rows.append(([1] * len(usable), max(0, limits.nodes_total_max - present)))
+    return rows
