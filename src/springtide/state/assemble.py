@@ -165,9 +165,9 @@ def queue_order(pods: Iterable[Pod], new: Sequence[Pod]) -> list[Pod]:
     sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new}
 
     def key(pod: Pod) -> tuple[object, ...]:
-        age = pod.uid in sizes, not pod.created, pod.created, sizes.get(pod.uid, 0)
+        size, created, name = sizes.get(pod.uid, 0), pod.created, pod.name
         # worker-2 comes before worker-10.
-        name = pod.name.rstrip("0123456789"), len(pod.name), pod.name
-        return -pod.spec.priority, *age, pod.namespace, *name
+        stem, rank = name.rstrip("0123456789"), -pod.spec.priority
+        return rank, size > 0, not created, created, size, pod.namespace, stem, len(name), name
 
     return sorted(pods, key=key)

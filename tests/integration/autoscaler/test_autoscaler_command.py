@@ -93,7 +93,7 @@ def test_the_process_scales_up_reports_its_status_and_releases_its_lease(capsys)
 
     assert asyncio.run(scenario()) == [1, 0, 0]
     output = capsys.readouterr().out
-    assert "a is scaling up to size 1" in output
+    assert output.splitlines()[1].split()[:4] == ["a", "0", "50", "1"]
     assert "default/huge: pod didn't trigger scale-up: 2 Insufficient cpu" in output
     assert len(store.listed(NODE_KIND)) == 1
     assert not store.listed(("coordination.k8s.io", "leases"))[0]["spec"].get("holderIdentity")

@@ -7,10 +7,12 @@ import pytest
 
 from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.run import run as why
+from springtide.edge.providers.port import ProviderError
 from springtide.engine.autoscaler.registry import RegistryOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.runtime.leader_election import LeaderElectionConfig
+from springtide.wire.autoscaler_status import describe_activity
 from springtide.wire.documents import decode
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
 from springtide.wire.source import InputSource
@@ -69,7 +71,7 @@ async def test_o14_fc_047_a_slow_driver_and_restarts_cause_no_second_scale_up():
 
     assert [name for name, _ in planned] == ["a", "b"]
     assert cluster.cloud.calls == planned
-    assert "no NVIDIA devices" in cluster.status.node_groups[0].scale_up.waiting_for
+    assert "(a-1: no NVIDIA devices are registered)" in next(describe_activity(cluster.status))
 
 
 @pytest.mark.parametrize(
@@ -245,3 +247,52 @@ async def test_only_the_leader_acts_and_a_standby_takes_over():
 
     await cluster.run(30)
     assert cluster.cloud.calls == [("a", 1)]
+
+
+@in_virtual_time
+async def test_an_increase_that_the_listing_does_not_show_is_not_repeated():
+    cluster, calls = AutoscaledCluster(a=Pool(), b=Pool()), []
+
+    async def ignore(group, _count):
+        calls.append(group.name)
+
+    cluster.cloud.increase_size = ignore
+    cluster.deploy("web", 1)
+    cluster.start()
+
+    await cluster.run(50)
+    assert calls == ["a"]
+
+    await cluster.run(50)
+    assert calls == ["a", "b"]
+
+
+@in_virtual_time
+async def test_a_deleted_instance_that_is_still_listed_is_not_deleted_again():
+    cluster, calls = AutoscaledCluster(a=Pool(target=1, stock=0)), []
+
+    async def lag(_group, ids):
+        calls.append(ids)
+
+    cluster.cloud.delete_instances = cluster.cloud.decrease_target = lag
+    cluster.start()
+
+    await cluster.run(200)
+
+    assert calls == [["a-1"]]
+
+
+@in_virtual_time
+async def test_c16_a_long_error_is_truncated_in_the_status():
+    async def fail(*_):
+        raise ProviderError("x" * 600)
+
+    cluster = AutoscaledCluster(a=Pool())
+    cluster.cloud.increase_size = fail
+    cluster.deploy("web", 1)
+    cluster.start()
+
+    await cluster.run(5)
+
+    info = cluster.status.node_groups[0].scale_up.backoff_info
+    assert info["errorMessage"] == "x" * 489 + "<truncated>"

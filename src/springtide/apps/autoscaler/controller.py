@@ -27,21 +27,20 @@ from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import ClusterError
 from springtide.edge.json_log import log_exception
 from springtide.edge.providers.port import CompanionProvider, NodeGroupProvider, ProviderError
+from springtide.engine.autoscaler.recent_writes import RecentWrites
 from springtide.engine.autoscaler.registry import TIMEOUT, ClusterRegistry, GroupState
 from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED, triggered_message
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.pod import Pod
-from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
+from springtide.model.provider import ScaleUpFailure
 from springtide.model.rejection import Rejection
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
 
 T = TypeVar("T")
 
 PROVIDER_TIMEOUT_S: Final = 120.0
-DELETION_S: Final = 300.0
-"""A deleted instance that the provider still lists is ignored for this long."""
 BATCH_S: Final = 0.5
 """A loop starts this long after its trigger, so that the pods of a workload are planned together."""
 
@@ -71,7 +70,7 @@ class AutoscalerController:
         self._actuator = ScaleDownActuator(context, self._events, self._wake.set)
         self._input: SimulationInput | None = None
         self._simulation = Simulation()
-        self._deleted_s: dict[str, float] = {}
+        self._writes = RecentWrites()
         self._would_add: dict[str, int] = {}
 
     async def run(self) -> None:
@@ -152,8 +151,11 @@ class AutoscalerController:
     async def _observe(self) -> None:
         metrics, registry = self._context.metrics, self._registry
         with metrics.duration.labels("cloudProviderRefresh").time():
-            groups = self._mark_deleted(await _call(self._provider.groups(self._cache.nodes)))
+            listed = await _call(self._provider.groups(self._cache.nodes))
         now_s = self._now_s()
+        groups, unchanged = self._writes.apply(listed, now_s)
+        for name in unchanged:
+            self._fail_scale_up(name, ProviderError("the provider has not kept the new target"))
         for problem in self._nodes.update(groups, now_s):
             code = problem.failure.code
             reason = code[0].upper() + code[1:]
@@ -174,26 +176,6 @@ class AutoscalerController:
             or self._cache.nodes[name].uid != drain.node.uid
         ]
         self._actuator.abort(lost, "it has left its group")
-
-    def _mark_deleted(self, groups: Sequence[ProviderGroup]) -> Sequence[ProviderGroup]:
-        """Hide a provider's lag, because a second deletion would lower the target twice."""
-        if not self._deleted_s:
-            return groups
-        oldest_s = self._now_s() - DELETION_S
-        listed = {each.id for group in groups for each in group.instances}
-        deleted = self._deleted_s = {
-            key: at_s for key, at_s in self._deleted_s.items() if key in listed and at_s > oldest_s
-        }
-        return [
-            replace(
-                group,
-                instances=tuple(
-                    replace(each, state=InstanceState.DELETING) if each.id in deleted else each
-                    for each in group.instances
-                ),
-            )
-            for group in groups
-        ]
 
     async def _shrink(self, state: GroupState) -> bool:
         """Make at most one call that lowers a group's target, and return whether there was one."""
@@ -220,7 +202,7 @@ class AutoscalerController:
                 self._events.record(reason, f"Group {name}: {error}", is_warning=True)
             return True
         self._context.log("target_lowered", group=name, count=len(ids) or unfulfilled)
-        self._deleted_s |= dict.fromkeys(ids, self._now_s())
+        self._writes.record_decrease(group, ids, self._now_s())
         self._actuator.finish(drained)
         if broken and not self._registry.backoff(name, self._now_s()):
             late = ScaleUpFailure(code=TIMEOUT, message=f"{broken[0]} did not register in time")
@@ -297,11 +279,9 @@ class AutoscalerController:
         try:
             await _call(self._provider.increase_size(group, increase.count))
         except ProviderError as error:
-            self._registry.back_off(name, error.failure, self._now_s())
-            metrics.failed_scale_ups.labels(error.failure.code).inc()
-            message = f"Scale-up failed for group {name}: {self._report(error)}"
-            self._events.record("FailedToScaleUpGroup", message, is_warning=True)
+            self._fail_scale_up(name, error)
             return False
+        self._writes.record_increase(group, increase.count, self._now_s())
         self._registry.register_scale_up(name, increase.count, self._now_s())
         self._actuator.delay(self._settings.delay_after_add_s)
         metrics.scaled_up.inc(increase.count)
@@ -312,6 +292,12 @@ class AutoscalerController:
         step = GroupScaleUp(name=name, size_before=group.target, size_after=size)
         self._events.record_pods(TRIGGERED, triggered_message([(step, size_max)]), increase.pods)
         return True
+
+    def _fail_scale_up(self, name: str, error: ProviderError) -> None:
+        self._registry.back_off(name, error.failure, self._now_s())
+        self._context.metrics.failed_scale_ups.labels(error.failure.code).inc()
+        message = f"Scale-up failed for group {name}: {self._report(error)}"
+        self._events.record("FailedToScaleUpGroup", message, is_warning=True)
 
     def _on_pod(self, pod: Pod) -> None:
         if not pod.node_name and needs_node(pod, self._settings):

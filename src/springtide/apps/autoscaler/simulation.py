@@ -118,7 +118,7 @@ class Simulator:
     def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
         """Return the pods to plan for, and when the next delayed pod is due."""
         settings, waiting = self._context.settings, state.picture.waiting
-        chosen, next_s = set(), inf
+        chosen, next_s = [], inf
         for pod in waiting:
             if not needs_node(pod, settings):
                 continue
@@ -128,12 +128,15 @@ class Simulator:
             if (due_s := _due_s(pod, settings.new_pod_delay_s)) > now_s:
                 next_s = min(next_s, due_s)
             else:
-                chosen.add(pod.uid)
+                chosen.append(pod)
+        if not state.picture.gangs:
+            return chosen, next_s
+        uids = {pod.uid for pod in chosen}
         for gang in state.picture.gangs:
             # A gang scheduler may mark only the first member that does not fit.
-            if not chosen.isdisjoint(members := [pod.uid for pod in gang.pods]):
-                chosen.update(members)
-        return [pod for pod in waiting if pod.uid in chosen], next_s
+            if not uids.isdisjoint(members := [pod.uid for pod in gang.pods]):
+                uids.update(members)
+        return [pod for pod in waiting if pod.uid in uids], next_s
 
     def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
         """Return the pods that will be recreated after their eviction, released from their nodes."""
@@ -219,6 +222,11 @@ class Simulator:
         """Count extender calls, and log each problem once while it lasts."""
         metrics = self._context.metrics
         warnings = {f"{each.object}: {each.message}" for each in state.problems}
+        provided = {each.group.name for each in state.picture.groups}
+        if not provided:
+            warnings.add("The provider has no node groups. Check --nodes and the discovery flag.")
+        for name in {each.name for each in self._cache.objects.groups} - provided:
+            warnings.add(f"The NodeGroups entry {name} is unused: the provider has no such group.")
         for each in state.heard.account().reports if self._cache.objects.scheduler else ():
             if each.treatment == "Called":
                 metrics.extender_calls.labels(each.extender).inc(each.calls)

@@ -219,8 +219,10 @@ class ClusterRegistry:
         group = self.groups[name]
         if name in self._requests or group.target <= group.registered:
             return 0
-        alive = sum(each.state is not InstanceState.DELETING for each in group.provided.instances)
-        return max(0, group.target - max(alive, group.provided.group.min_size))
+        # Instances that are being deleted count too, in case the target lags behind them.
+        return max(
+            0, group.target - max(len(group.provided.instances), group.provided.group.min_size)
+        )
 
     def _is_tolerable(self, unready: int, total: int) -> bool:
         options = self.options

@@ -7,7 +7,6 @@ The greedy plan stands unless the result runs all of its pods for no more money.
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -31,7 +30,6 @@ from springtide.engine.scaleup.plan_types import (
 from springtide.engine.scaleup.planner import plan
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-
 
 
 class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):

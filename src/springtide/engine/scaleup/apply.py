@@ -79,7 +79,8 @@ def apply_decision(
         placed = _place_as_estimated(growths, option, picture)
     moved = _place_on_existing(option.estimate.elsewhere, picture)
     applied = AppliedScaleUp(names=names, placed=placed, moved=moved)
-    _fill_up(_without(decision.triggered, applied), first, placed, picture=picture)
+    if sum(map(len, placed.values())) < len(decision.triggered):
+        _fill_up(_without(decision.triggered, applied), first, placed, picture=picture)
     if len(placed) > option.estimate.node_count:
         _fill_up(_without(waiting, applied), first, placed, picture=picture)
     return applied

@@ -146,12 +146,10 @@ class _Planner:
         left = self._fill(pods, domain)
         if domain is not None and not domain.groups:
             return left
-        self.asking.ask(left)
+        batches = batch_pods(left, classifier)
+        self.asking.ask(each.first for each in batches)
         if self.objected is None:
-            evaluated = [
-                (each, self.asking.answers(each.pod_class, {}))
-                for each in batch_pods(left, classifier)
-            ]
+            evaluated = [(each, self.asking.answers(each.pod_class, {})) for each in batches]
             self.objected = count_rejections(evaluated)
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
@@ -162,7 +160,7 @@ class _Planner:
                 left = self._fill(left, domain)
             if round_number and (self.is_moving or self.asking.is_counted):
                 self.asking.ask(left)
-            done = self._grow(batch_pods(left, classifier), domain)
+            done = self._grow(batch_pods(left, classifier) if round_number else batches, domain)
             if done is None:
                 return left
             left = tuple(pod for pod in left if pod.uid not in done)
@@ -228,7 +226,7 @@ class _Planner:
         together = self.is_moving and len(growths) > 1
         self.overlay.fork()
         applied = apply_decision(growths, decision, waiting, self._picture(), together=together)
-        if not applied.pods:
+        if not applied.moved and not any(applied.placed.values()):
             self.overlay.revert()
             self.course.rejected = {option.group.name: SHUT_OUT for option in decision.options}
             return None
