@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
+from springtide.apps.autoscaler.hints import write_hints
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.scale_down import ScaleDownActuator
 from springtide.apps.autoscaler.simulation import (
@@ -138,6 +139,7 @@ class AutoscalerController:
             self._events.record("ClusterUnhealthy", message, is_warning=True)
             return message
         await self._simulate(given)
+        await write_hints(context, self._simulation.hints)
         await self._scale_up(self._simulation.increases)
         planner = self._simulator.scale_down
         if self._companion is not None and context.may_write:

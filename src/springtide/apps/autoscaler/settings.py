@@ -31,6 +31,7 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     status_taints: tuple[str, ...] = ()
 
     expanders: tuple[str, ...] = ("least-waste",)
+    optimize_s: float | None = None
     limits: ScaleUpLimits = ScaleUpLimits()
     scale_up: ScaleUpOptions = ScaleUpOptions()
     extender_calls: ExtenderCallOptions = ExtenderCallOptions(budget_s=20.0, calls_max=5000)

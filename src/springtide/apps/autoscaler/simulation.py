@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
+from springtide.engine.autoscaler.hints import HintTracker
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -23,7 +24,9 @@ from springtide.engine.scaledown import (
     as_pending,
     immovable_nodes,
 )
+from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.events import not_triggered_message
+from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
 from springtide.model.overlay import Overlay
@@ -66,6 +69,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
 
     increases: Sequence[GroupIncrease] = ()
     unhelped: Sequence[tuple[Sequence[Pod], str]] = ()
+    hints: Sequence[tuple[Pod, str | None]] = ()
     unneeded: Mapping[str, str] = {}
     unremovable: Mapping[str, int] = {}
     protected: Collection[str] = ()
@@ -89,6 +93,7 @@ class Simulator:
         self._context = context
         self._cache = context.informers.cache
         self._is_companion = is_companion
+        self._hints = HintTracker()
         self._warnings: set[str] = set()
 
     def run(self, given: SimulationInput, now_s: float) -> Simulation:
@@ -100,10 +105,13 @@ class Simulator:
             context.metrics.pending.labels("unschedulable").set(len(pending))
             overlay = Overlay(state.picture.ledger)
             with overlay.trial():
+                given = self._reserve_hinted(state, given, overlay, now_s)
                 pending += self._displace(given.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
                     result = self._plan(state, given, pending, overlay)
+                self._hints.adopt(result, now_s, context.settings.registry.provision_s)
                 simulation = Simulation(
+                    hints=self._hints.patches(state.picture.waiting),
                     increases=_increases(result),
                     unhelped=_unhelped(result),
                     # An extender may change its mind although no object changes.
@@ -135,6 +143,20 @@ class Simulator:
                 chosen.update(members)
         return [pod for pod in waiting if pod.uid in chosen], next_s
 
+    def _reserve_hinted(
+        self, state: ClusterState, given: SimulationInput, overlay: Overlay, now_s: float
+    ) -> SimulationInput:
+        """Hold the capacity that earlier optimized plans gave to pods, and return what is left."""
+        if self._context.settings.optimize_s is None:
+            return given
+        unusable = given.starting | given.deleted | given.draining
+        ready = {name: group for name, group in given.group_of.items() if name not in unusable}
+        context = ApplyContext(
+            tables=state.tables, overlay=overlay, classifier=state.classifier, starts={}
+        )
+        groups = self._hints.reserve(state.picture.waiting, given.groups, ready, context, now_s)
+        return replace(given, groups=groups)
+
     def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
         """Return the pods that will be recreated after their eviction, released from their nodes."""
         cutoff = self._context.settings.priority_cutoff
@@ -164,6 +186,7 @@ class Simulator:
             clock=self._context.clock,
             bounds=settings.limits,
             manner=settings.scale_up,
+            settled=frozenset(self._hints.hints),
         )
         prices = PriceModel(cluster_size=ledger.count)
         with overlay.trial():
@@ -171,8 +194,32 @@ class Simulator:
             for name in given.starting | given.deleted:
                 overlay.release_all([pod.uid for pod in self._cache.pods_on(name)])
                 overlay.vacate(ledger.rows[name])
-            rng = self._context.rng
-            return plan(inputs, build_expanders(settings.expanders, prices=prices, rng=rng))
+            chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
+            if settings.optimize_s is None:
+                return plan(inputs, chain)
+            return self._plan_cheapest(inputs, chain, settings.optimize_s)
+
+    def _plan_cheapest(
+        self, inputs: PlanInput, chain: Sequence[Expander], timeout_s: float
+    ) -> ScaleUpPlan:
+        from springtide.engine.cost import planner, supply  # noqa: PLC0415 - HiGHS is slow to load
+
+        context = self._context
+        try:
+            found = planner.plan_cheapest(inputs, chain, timeout_s)
+        except supply.MissingPriceError as error:
+            # A newly discovered group must not leave pods pending.
+            context.metrics.errors.labels("configurationError").inc()
+            context.log("configuration", is_fault=True, message=f"{error} Planning greedily.")
+            return plan(inputs, chain)
+        if found.plan.price:
+            context.log(
+                "plan_optimized",
+                price=found.plan.price,
+                greedy_price=found.greedy.price,
+                lower_bound=round(found.bound, 6),
+            )
+        return found.plan
 
     def _reserve(
         self, state: ClusterState, given: SimulationInput, result: ScaleUpPlan, overlay: Overlay
@@ -180,7 +227,8 @@ class Simulator:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
         arriving = {pod.uid: pod for pod, _ in result.fitting}
         arriving |= {pod.uid: pod for pod in state.picture.waiting if not pod.scheduled_reason}
-        filled = fill_nodes(list(arriving.values()), state.tables, overlay, state.classifier)
+        unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
+        filled = fill_nodes(unhinted, state.tables, overlay, state.classifier)
         nominated = (pod.nominated_node for pod, _ in state.picture.apart if pod.nominated_node)
         return ScaleDownInput(
             tables=state.tables,

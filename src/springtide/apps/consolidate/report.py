@@ -31,6 +31,14 @@ class NodeOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
 
 
+class ReplacementNode(msgspec.Struct, frozen=True, kw_only=True):
+    """A node to add before the removals, with a generated name."""
+
+    name: str
+    group: str
+    price: float
+
+
 class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `springtide consolidate`. All `removable` nodes can go together."""
 
@@ -38,6 +46,7 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
     kind: Literal["Consolidation"] = "Consolidation"
     summary: str
     saving: float | None
+    added: tuple[ReplacementNode, ...]
     removable: tuple[NodeOutcome, ...]
     kept: tuple[NodeOutcome, ...]
     not_evaluated: tuple[NotEvaluated, ...]

@@ -4,7 +4,13 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome, PodMove
+from springtide.apps.consolidate.report import (
+    ConsolidationReport,
+    NodeOutcome,
+    PodMove,
+    ReplacementNode,
+)
+from springtide.base.clock import Clock
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.consolidation import Consolidation, consolidate
@@ -22,22 +28,41 @@ from springtide.wire.documents import DecodedInput
 
 
 def run(
-    found: DecodedInput, options: ScaleDownOptions, policies: PlacementPolicies, *, now_s: float
+    found: DecodedInput,
+    options: ScaleDownOptions,
+    policies: PlacementPolicies,
+    *,
+    now_s: float,
+    clock: Clock,
+    optimize_s: float | None = None,
 ) -> ConsolidationReport:
-    """Return the report. Raises the errors of `build_cluster_state`."""
+    """Return the report. With `optimize_s`, search this long for cheaper replacement nodes."""
     state = build_cluster_state(found, policies=policies)
     # Pending pods have the first claim on free capacity.
     fill_nodes(state.picture.waiting, state.tables, Overlay(state.tables.ledger), state.classifier)
     cluster = scale_down_input(state, found)
-    with consolidate(cluster, options, now_s) as (result, _):
-        pass
+    with consolidate(cluster, options, now_s) as (removals, simulator):
+        result = removals
+        if optimize_s is not None:
+            from springtide.engine.cost import replacement, search  # noqa: PLC0415 - HiGHS is slow to load
+
+            remaining_s = search.countdown(clock, clock.monotonic_s(), optimize_s)
+            result = replacement.replace_nodes(
+                removals, simulator, state.picture.groups, remaining_s
+            )
+    added = tuple(
+        ReplacementNode(name=name, group=group, price=cluster.groups[group].group.price or 0.0)
+        for name, group in result.added.items()
+    )
     removable = tuple(_outcome(name, result, cluster) for name in result.removed)
     prices = [each.price for each in removable if each.price is not None]
-    saving = round(sum(prices), 6) if len(prices) == len(removable) else None
+    net = sum(prices) - sum(each.price for each in added)
+    saving = round(net, 6) if len(prices) == len(removable) else None
     moved = [pod for pod in found.pods if pod.uid in result.destinations]
     return ConsolidationReport(
         summary=_summary(result, saving),
         saving=saving,
+        added=added,
         removable=removable,
         kept=tuple(_outcome(name, result, cluster) for name in sorted(result.unremovable)),
         not_evaluated=not_evaluated(moved),
@@ -95,6 +120,8 @@ def _summary(result: Consolidation, saving: float | None) -> str:
     text = f"{len(result.removed)} of {pluralize(len(result.utilization), 'node')} can be removed"
     if result.destinations:
         text += f" by moving {pluralize(len(result.destinations), 'pod')}"
+    if result.added:
+        text += f", after adding {pluralize(len(result.added), 'node')}"
     return f"{text}." if saving is None else f"{text}. This saves {format_price(saving)} per hour."
 
 

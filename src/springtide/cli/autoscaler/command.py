@@ -14,6 +14,7 @@ from springtide.cli.options import (
     SuggestingChoice,
     SuggestingGroup,
     did_you_mean,
+    optimize_options,
     policy_options,
 )
 from springtide.cli.plan.command import EXPANDERS
@@ -100,7 +101,7 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     sections={
         "Node group": "--cloud-* --nodes --node-group-auto-discovery --filename",
         "Extender": "--scheduler-config-file --extender-*",
-        "Scale-up": "--exp* --*-total --enforce-* --balanc* --new-pod-* --bypassed-*",
+        "Scale-up": "--exp* --optimize* --*-total --enforce-* --balanc* --new-pod-* --bypassed-*",
         "Node health": "--sta*-taint --max-node-* --*-backoff-* --*-total-unready-*",
         "Scale-down": "--scale-down-* --ignore-* --skip-* --unremovable-* --max-* --node-delet*",
     },
@@ -144,6 +145,7 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     f"How to choose a group: a comma-separated list of {', '.join(EXPANDERS)}.",
     ChoiceListParam(EXPANDERS),
 )
+@optimize_options("Add the cheapest mix of nodes, and pass its placements to the extender.")
 @_count("--max-nodes-total", 0, "Maximum number of nodes in the cluster; 0 is unlimited.")
 @_option("--cores-total", "", "Limit on the CPU cores of the cluster.", metavar="MIN:MAX")
 @_option("--memory-total", "", "Limit on the memory of the cluster, in GiB.", metavar="MIN:MAX")

@@ -202,6 +202,7 @@ def _settings(flags: Flags) -> AutoscalerSettings:
         status_config_map=flags["status_config_map_name"],
         writes_status=flags["write_status_configmap"],
         is_dry_run=flags["dry_run"],
+        optimize_s=flags["optimize_s"],
         scan_s=flags["scan_interval"],
         registry=RegistryOptions(
             provision_s=flags["max_node_provision_time"],

@@ -14,6 +14,7 @@ from springtide.cli.options import (
     filename_option,
     group_by_label_option,
     groups_option,
+    optimize_options,
     policy_options,
     resolve_inputs,
     whole_cluster_options,
@@ -46,7 +47,7 @@ _AUTOSCALER_FLAGS: Final = (
 @click.command(
     "consolidate",
     cls=SectionedCommand,
-    sections={"Scale-down": "--scale-down-* --ignore-* --skip-*"},
+    sections={"Scale-down": "--scale-down-* --ignore-* --skip-* --optimize*"},
     params=[each for each in autoscaler.params if each.name in _AUTOSCALER_FLAGS],
     help=HELP,
     short_help="Find the nodes that can be removed.",
@@ -63,6 +64,7 @@ _AUTOSCALER_FLAGS: Final = (
     show_default=True,
     help="Output format; 'name' prints only the removable nodes.",
 )
+@optimize_options("Also replace nodes with cheaper ones.")
 @policy_options
 @whole_cluster_options
 @display_options
@@ -78,6 +80,8 @@ def consolidate(
     cluster: ClusterOptions,
     **flags: Any,
 ) -> None:
+    if flags["optimize_s"] and flags["output"] == "name":
+        ctx.fail("-o name would hide the nodes that --optimize adds first; use -o json.")
     from springtide.cli.consolidate import run  # noqa: PLC0415 - keeps --help fast
 
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)

@@ -23,6 +23,7 @@ from springtide.state.registry import PlacementPolicies
 class ConsolidateFlags(msgspec.Struct, frozen=True, kw_only=True):
     group_by_label: str
     output: str
+    optimize_s: float | None
     scale_down_utilization_threshold: float
     scale_down_gpu_utilization_threshold: float
     ignore_daemonsets_utilization: bool
@@ -63,7 +64,14 @@ def execute(
         found = resolve_groups(found, label=flags.group_by_label)
         read_s = clock.monotonic_s()
         reporter.progress.begin("Simulating removals")
-        report = run(found, options, policies, now_s=MachineWallClock().unix_s())
+        report = run(
+            found,
+            options,
+            policies,
+            now_s=MachineWallClock().unix_s(),
+            clock=clock,
+            optimize_s=flags.optimize_s,
+        )
     times = CommandTimings(reading_s=read_s - started_s, planning_s=clock.monotonic_s() - read_s)
     print_problems(report.problems, output=flags.output, has_warnings=flags.warnings)
     terminal = standard_output()

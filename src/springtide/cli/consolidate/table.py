@@ -9,6 +9,7 @@ from springtide.state.text import format_price
 
 
 def render(report: ConsolidationReport, times: CommandTimings, style: TableStyle) -> str:
+    added = [(each.name, each.group, format_price(each.price)) for each in report.added]
     removable = [
         (*_cells(each), "-" if each.price is None else format_price(each.price))
         for each in report.removable
@@ -22,6 +23,7 @@ def render(report: ConsolidationReport, times: CommandTimings, style: TableStyle
     notes = remarks(report.not_evaluated, report.input.notes, style)
     sections = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
+        rows_table(("ADD", "GROUP", "PRICE"), added, style, colour="green"),
         rows_table(("REMOVE", "GROUP", "UTILIZATION", "PRICE"), removable, style, colour="green"),
         rows_table(("MOVE", "FROM", "TO"), moves, style),
         rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), kept, style),

@@ -5,14 +5,14 @@ such as card topology and MIG geometry, so they may be optimistic but never excl
 """
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
 import msgspec
 import numpy as np
 
-from springtide.engine.cost.problem import Floats, NodeType, Pattern, fit_count
+from springtide.engine.cost.problem import Floats, NodeSupply, NodeType, Packing, Pattern, fit_count
 from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
@@ -20,7 +20,7 @@ from springtide.engine.scaleup.batches import PodBatch
 from springtide.engine.scaleup.device_states import FREE
 from springtide.engine.scaleup.estimation_context import EstimationContext
 from springtide.engine.scaleup.estimator import distinguishes_nodes, has_exclusive_volumes
-from springtide.engine.scaleup.plan_types import PodAssignment
+from springtide.engine.scaleup.plan_types import NodeLayout, PodAssignment
 from springtide.model.device import Device, DeviceShare, DeviceView
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
@@ -61,6 +61,7 @@ class CostModel:
         resources = sorted(
             {name for shape in common for each in shape if each for name, _ in each.amounts}
         )
+        self._groups = [each.template.group.name for each in starts]
         self.shapes = [by_footprints[each] for each in common]
         self.demand: Floats = np.array([len(pods) for pods in self.shapes], float)
         self.types = [
@@ -68,24 +69,35 @@ class CostModel:
             for index, start in enumerate(starts if common else ())
         ]
 
-    def assign(
-        self, nodes: Iterable[Pattern], staying: Container[str] = ()
-    ) -> Iterator[tuple[int, list[PodAssignment]]]:
-        """Yield the type and the pods of each node that gets any, except for the `staying` UIDs."""
+    def layout(
+        self, packing: Packing, supplies: Sequence[NodeSupply], staying: Container[str] = ()
+    ) -> NodeLayout:
+        """Return the packing's new nodes with their pods, except those with a UID in `staying`."""
         queues = [deque(pod for pod in pods if pod.uid not in staying) for pods in self.shapes]
-        for pattern in nodes:
-            node, pods = self.types[pattern.type], []
-            # A card whose cores are used up rejects even pods that request none, so they go first.
-            for shape in sorted(
-                np.flatnonzero(pattern.counts), key=lambda each: node.shares[each, 1] > 0
-            ):
-                left = pattern.cards[:, shape].copy()
-                for _ in range(min(int(pattern.counts[shape]), len(queues[shape]))):
-                    cards = np.argsort(-left, kind="stable")[: int(node.widths[shape])]
-                    left[cards] -= 1
-                    pods.append(PodAssignment(queues[shape].popleft(), tuple(cards.tolist())))
-            if pods:
-                yield pattern.type, pods
+        layout = {}
+        for index, (name, supply) in enumerate(zip(self._groups, supplies, strict=False)):
+            patterns = (each for each in packing.nodes if each.type == index)
+            nodes = [
+                pods for each in patterns if (pods := _assign(each, self.types[index], queues))
+            ]
+            if len(nodes) > supply.prepaid:
+                nodes += [[]] * (supply.prepaid + supply.batch - len(nodes))
+            if nodes:
+                layout[name] = nodes
+        return layout
+
+
+def _assign(pattern: Pattern, node: NodeType, queues: Sequence[deque[Pod]]) -> list[PodAssignment]:
+    """Take the pods of one node from the queues, and choose their cards."""
+    pods = []
+    # A card whose cores are used up rejects even pods that request none, so they go first.
+    for shape in sorted(np.flatnonzero(pattern.counts), key=lambda each: node.shares[each, 1] > 0):
+        left = pattern.cards[:, shape].copy()
+        for _ in range(min(int(pattern.counts[shape]), len(queues[shape]))):
+            cards = np.argsort(-left, kind="stable")[: int(node.widths[shape])]
+            left[cards] -= 1
+            pods.append(PodAssignment(queues[shape].popleft(), tuple(cards.tolist())))
+    return pods
 
 
 def _footprint(

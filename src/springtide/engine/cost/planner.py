@@ -7,14 +7,13 @@ The greedy plan stands unless the result runs all of its pods for no more money.
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.cost.bound import lower_bound
 from springtide.engine.cost.model import CostModel
-from springtide.engine.cost.problem import NodeSupply, Packing, PackingProblem
+from springtide.engine.cost.problem import NodeSupply, PackingProblem
 from springtide.engine.cost.search import countdown, find_packing
 from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
 from springtide.engine.placement.schedulable import fill_nodes
@@ -22,16 +21,13 @@ from springtide.engine.scaleup.batches import PodBatch, batch_pods
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import (
-    NodeLayout,
     PlanInput,
-    PodAssignment,
     ScaleUpPlan,
     SizedGroup,
 )
 from springtide.engine.scaleup.planner import plan
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-
 
 
 class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,7 +71,7 @@ def plan_cheapest(inputs: PlanInput, chain: Sequence[Expander], timeout_s: float
     is_timed_out = remaining_s() <= 0
     best, modelled = greedy, {pod.uid for shape in model.shapes for pod in shape}
     if packing is not None:
-        layout = _layout(model, packing, problem, [item.group.name for item, _ in usable])
+        layout = model.layout(packing, problem.supplies)
         verified = plan(replace(inputs, layout=layout), chain)
         if _is_as_good(verified, greedy):
             best = replace(verified, objections=greedy.objections)
@@ -125,18 +121,6 @@ def _supply(item: SizedGroup, greedy: ScaleUpPlan, inputs: PlanInput) -> NodeSup
     batch = min(supply.batch, added)
     is_forced = inputs.manner.raises_to_minimum and item.size < item.group.min_size
     return replace(supply, batch=batch, least=batch if is_forced else 0)
-
-
-def _layout(
-    model: CostModel, packing: Packing, problem: PackingProblem, names: Sequence[str]
-) -> NodeLayout:
-    layout: dict[str, list[list[PodAssignment]]] = {name: [] for name in names}
-    for index, pods in model.assign(packing.nodes):
-        layout[names[index]].append(pods)
-    for nodes, supply in zip(layout.values(), problem.supplies, strict=True):
-        if len(nodes) > supply.prepaid:
-            nodes.extend([] for _ in range(supply.prepaid + supply.batch - len(nodes)))
-    return {name: nodes for name, nodes in layout.items() if nodes}
 
 
 def _is_as_good(candidate: ScaleUpPlan, greedy: ScaleUpPlan) -> bool:

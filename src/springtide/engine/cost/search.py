@@ -56,7 +56,7 @@ class _Search:
         self._duals = np.zeros(len(problem.demand)), np.zeros(len(problem.types))
 
     def run(self, good_enough: float) -> Packing | None:
-        root = self._relax(self._problem, [], _ROOT_ROUNDS)
+        root = self._relax(self._residual([]), [], _ROOT_ROUNDS)
         root_duals = self._duals
         best = self._dive([], root)
         rng = np.random.default_rng(0)
@@ -79,7 +79,13 @@ class _Search:
         while True:
             whole = [each for each, count in used.items() for _ in range(int(count + _TOLERANCE))]
             rounded_up = 1 + len(used) // (8 if self._remaining_s() > 0 else 2)
-            nodes += whole or sorted(used, key=lambda each: -used[each])[:rounded_up]
+            before = len(nodes)
+            nodes += whole
+            for each in () if whole else sorted(used, key=lambda each: -used[each])[:rounded_up]:
+                if self._packing([*nodes, each]):
+                    nodes.append(each)
+            if used and len(nodes) == before:
+                return None
             rest = self._residual(nodes)
             if not rest.demand.any():
                 return self._packing(nodes)
@@ -148,6 +154,15 @@ class _Search:
             needed = used[index] - each.prepaid
             least = max(each.least, needed, each.batch if needed > 0 else 0)
             supplies.append(replace(each, prepaid=-needed, least=least))
+        # Without this, the linear program would use a fraction of a node that a limit has no room for.
+        for weights, limit in problem.limits:
+            slack = limit - np.dot(weights, [each.least for each in supplies])
+            supplies = [
+                replace(each, most=min(each.most, each.least + int(slack // weight)))
+                if weight
+                else each
+                for each, weight in zip(supplies, weights, strict=True)
+            ]
         demand = np.maximum(problem.demand - sum(each.counts for each in nodes), 0)
         return replace(problem, demand=demand, supplies=supplies)
 
@@ -155,9 +170,7 @@ class _Search:
         """Return the nodes with their price, or None if they exceed a limit."""
         supplies = self._residual(nodes).supplies
         added = [each.least for each in supplies]
-        if any(each.least > each.most for each in supplies) or any(
-            np.dot(weights, added) > limit for weights, limit in self._problem.limits
-        ):
+        if any(each.least > each.most for each in supplies):
             return None
         return Packing(
             nodes=nodes, added=added, price=sum(each.price * each.least for each in supplies)

@@ -16,6 +16,7 @@ from springtide.engine.extender.reservations import PodTracker
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement
 from springtide.model.columns import Float32, Int64, Rows
+from springtide.model.placement_hint import active_hint
 from springtide.model.pod import Pod
 
 EXACT_CHECKS_MAX: Final = 64
@@ -58,7 +59,9 @@ class NodeCandidates:
         """Reserve devices for the bind to write; return an error if they do not fit."""
         self._reservations.release(pod, now_s=now_s)
         row = self._selector.ledger.rows.get(node)
-        placed = None if row is None else self._selector.tables.place(pod_class, row)
+        hint, tables = active_hint(pod, now_s), self._selector.tables
+        devices = hint.devices if hint and hint.node == node else ()
+        placed = None if row is None else tables.place_preferring(pod_class, row, devices)
         if isinstance(placed, Placement):
             self._reservations.reserve(pod, node, placed.allocations, now_s=now_s)
             return ""

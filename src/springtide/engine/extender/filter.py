@@ -11,6 +11,7 @@ from springtide.engine.extender.results import FilterDecision
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement
 from springtide.model.event import RecordEvent
+from springtide.model.placement_hint import PlacementHint
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
@@ -33,14 +34,26 @@ class DeviceFilter:
         self._offering = offering
 
     def answer(
-        self, pod: Pod, pod_class: PodClass, names: Sequence[str], *, now_s: float
+        self,
+        pod: Pod,
+        pod_class: PodClass,
+        names: Sequence[str],
+        *,
+        now_s: float,
+        hint: PlacementHint | None = None,
     ) -> FilterDecision:
-        """Filter the nodes, and reserve devices if one node is chosen."""
+        """Filter the nodes, and reserve devices if one node is chosen.
+
+        The node of `hint`, which must be among the names, is chosen if the pod fits it.
+        """
         if pod_class.refusal is not None:
             return self._senseless(pod, names)
+        planned = self._selector.planned(pod_class, hint)
+        if hint and planned:
+            names = [hint.node]
         if self._offering is not None:
             return self._offered(pod, pod_class, names, self._offering)
-        placement = self._selector.best(pod_class, names)
+        placement = planned or self._selector.best(pod_class, names)
         if placement is None:
             return self._reject(pod, self._selector.refusals(pod_class, names), len(names))
         recorded = self._success_event(pod, pod_class, placement, names)

@@ -20,6 +20,7 @@ from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.columns import Int64, Rows
 from springtide.model.ledger import Ledger
+from springtide.model.placement_hint import PlacementHint
 
 CACHED_FITS_MAX: Final = 4_096
 """Small, because long-running nodes rarely have identical device usage."""
@@ -64,6 +65,17 @@ class NodePicker:
         self.consider(pod_class)
         rows = self.rows_of(names)
         return best_among(pod_class, self.tables, rows, order=self._order)
+
+    def planned(self, pod_class: PodClass, hint: PlacementHint | None) -> Placement | None:
+        """Return the placement on the hint's node, if there is a hint and the pod fits."""
+        if hint is None:
+            return None
+        result = self.tables.place_preferring(pod_class, self.ledger.rows[hint.node], hint.devices)
+        return result if isinstance(result, Placement) else None
+
+    def has_devices(self, name: str) -> bool:
+        """Return whether a node has registered any devices."""
+        return name in self.ledger.rows and bool(self.ledger.inventories_at(self.ledger.rows[name]))
 
     def fits(self, pod_class: PodClass, rows: Rows) -> bool:
         """Return whether any of these rows takes the pod; policies do not count this as demand."""

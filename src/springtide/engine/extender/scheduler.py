@@ -36,6 +36,7 @@ from springtide.engine.placement.device_classes import DeviceClassifier
 from springtide.engine.placement.policy import PolicyTable
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
+from springtide.model.placement_hint import AWAITING_PLANNED_NODE, active_hint
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.quotas import NamespaceLimits, NamespaceQuota
 
@@ -179,13 +180,25 @@ class DeviceScheduler:
         self._know(pod)
         if unsupported:
             return replace(self._filtering.reject(pod, names, unsupported), commands=cancelled)
+        return replace(self._filter_devices(pod, pod_class, names, now_s), commands=cancelled)
+
+    def _filter_devices(
+        self, pod: Pod, pod_class: PodClass, names: Sequence[str], now_s: float
+    ) -> FilterDecision:
+        hint = active_hint(pod, now_s) if pod_class.refusal is None else None
+        if hint and not (hint.node in names and self.choosing.has_devices(hint.node)):
+            # Capacity is on its way, so nothing is preempted for this pod.
+            self.preemption.accepted(pod.uid)
+            if hint.node:
+                self._retries.add(pod, [hint.node])
+            return self._filtering.reject(pod, names, AWAITING_PLANNED_NODE)
         with self.nominations.applied_to(pod):
-            result = self._filtering.answer(pod, pod_class, names, now_s=now_s)
+            result = self._filtering.answer(pod, pod_class, names, now_s=now_s, hint=hint)
         if result.refusals and pod_class.refusal is None:
             self.preemption.rejected(pod, names, now_s=now_s)
         else:
             self.preemption.accepted(pod.uid)
-        return replace(result, commands=cancelled)
+        return result
 
     def preempt(
         self, pod: Pod, victims: Mapping[str, Collection[str]], *, now_s: float

@@ -20,6 +20,8 @@ class Consolidation(msgspec.Struct, frozen=True, kw_only=True):
     destinations: Mapping[str, str]
     unremovable: Mapping[str, Unremovable]
     utilization: Mapping[str, Utilization | None]
+    added: Mapping[str, str] = {}
+    """The group of each new node that must be running before the removals."""
 
 
 @contextmanager
@@ -33,7 +35,7 @@ def consolidate(
     staying = {name: Unremovable(why) for name in used if (why := checker.check(name))}
 
     def order(name: str) -> tuple[object, ...]:
-        return -(cluster.groups[cluster.group_of[name]].group.price or 0.0), used[name], name
+        return -cluster.price_of(name), used[name], name
 
     overlay = Overlay(ledger)
     while True:

@@ -67,3 +67,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     deleting: Collection[str] = ()
     excluded: Collection[str] = ()
     kept: Collection[str] = ()
+
+    def price_of(self, node: str) -> float:
+        """Return the hourly price of a group's node, or 0 if it is unknown."""
+        return self.groups[self.group_of[node]].group.price or 0.0

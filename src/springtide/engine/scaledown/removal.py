@@ -32,8 +32,8 @@ class RemovalSimulator:
         now_s: float,
         memory: PlacementMemory | None = None,
     ) -> None:
-        self._cluster = cluster
-        self._overlay = overlay
+        self.cluster = cluster
+        self.overlay = overlay
         self._ledger = ledger = overlay.ledger
         self._rescheduler = Rescheduler(cluster.tables, overlay, memory or PlacementMemory())
         self._previous: tuple[object, PodClass] | None = None
@@ -50,7 +50,7 @@ class RemovalSimulator:
     def pods_on(self, name: str) -> list[Pod]:
         """Return the node's own pods, then those moved to it."""
         row = self._ledger.rows[name]
-        return [*self._cluster.evictable.residents.on(row), *self._arrivals[row].values()]
+        return [*self.cluster.evictable.residents.on(row), *self._arrivals[row].values()]
 
     def destinations(self) -> dict[str, str]:
         """Return the final node of each moved pod, by UID."""
@@ -64,7 +64,7 @@ class RemovalSimulator:
         traits = pod.spec, pod.namespace, pod.owner, pod.labels, pod.annotations
         if self._previous and self._previous[0] == traits:
             return self._previous[1]
-        found = self._cluster.classifier.found(as_pending(pod))
+        found = self.cluster.classifier.found(as_pending(pod))
         # Replicas usually follow each other. Claims and extenders may tell them apart.
         if not (pod.spec.volumes or pod.spec.device_claims or found.appearance):
             self._previous = traits, found
@@ -74,7 +74,7 @@ class RemovalSimulator:
         """Return whether capacity on the node is held for pods that are not there yet."""
         columns = self._ledger.resources
         held = int(columns.used[columns.index(PODS), self._ledger.rows[name]])
-        return name in self._cluster.kept or held != len(self.pods_on(name))
+        return name in self.cluster.kept or held != len(self.pods_on(name))
 
     def remove(self, name: str) -> NodeRemoval | Unremovable:
         """Remove the node if its pods may be evicted and fit elsewhere."""
@@ -83,7 +83,7 @@ class RemovalSimulator:
             return obstacle
         return NodeRemoval(
             node=name,
-            group=self._cluster.group_of.get(name, ""),
+            group=self.cluster.group_of.get(name, ""),
             pods=check.pods,
             awaited=check.awaited,
             is_risky=not self.rules.consume(check.pods),
@@ -93,7 +93,7 @@ class RemovalSimulator:
         """Move these pods off the node and remove it, or change nothing and return why."""
         if self.is_reserved(name):
             return Unremovable(UnremovableReason.RESERVED)
-        row, overlay = self._ledger.rows[name], self._overlay
+        row, overlay = self._ledger.rows[name], self.overlay
         remaining = self._remaining.copy()
         remaining[row] = False
         overlay.fork()
@@ -105,7 +105,7 @@ class RemovalSimulator:
         if isinstance(placed, Pod):
             overlay.revert()
             return Unremovable(UnremovableReason.NO_PLACE, placed)
-        if self._cluster.classifier.has_rules_between:
+        if self.cluster.classifier.has_rules_between:
             overlay.vacate(row)
         overlay.commit()
         self._remaining = remaining
@@ -116,19 +116,17 @@ class RemovalSimulator:
 
     def _release(self, row: int) -> None:
         """Release whatever on this row affects placements on other rows."""
-        ledger, overlay = self._ledger, self._overlay
+        ledger, overlay = self._ledger, self.overlay
         uids = [
-            *(pod.uid for pod in self._cluster.evictable.residents.on(row)),
+            *(pod.uid for pod in self.cluster.evictable.residents.on(row)),
             *self._arrivals[row],
         ]
-        if self._cluster.classifier.has_rules_between:
+        if self.cluster.classifier.has_rules_between:
             overlay.release_all(uids)
             # While it drains, the node still counts as a topology domain.
             node = ledger.nodes[row]
             overlay.renew_node(row, replace(node, taints=(*node.taints, _DRAINING)))
-        elif (
-            ledger.quotas.limits or row in ledger.claims or self._cluster.tables.has_shared_devices
-        ):
+        elif ledger.quotas.limits or row in ledger.claims or self.cluster.tables.has_shared_devices:
             overlay.release_all(uids)
 
 

@@ -1,0 +1,124 @@
+"""Keeps the placements of an optimized plan until their pods are bound.
+
+Each planned node is a slot. A slot waits for an upcoming node of its group, and takes a ready node on
+which all of its pods fit. Otherwise its hints are dropped and its pods are planned again. After a
+restart, the hints are read back from the pods.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.base.resource_names import PODS
+from springtide.engine.scaleup.apply import ApplyContext, place_assigned
+from springtide.engine.scaleup.plan_types import PodAssignment, ScaleUpPlan, SizedGroup
+from springtide.model.placement_hint import HINT_ANNOTATION, HOLD_S_MAX, PlacementHint, active_hint
+from springtide.model.pod import Pod
+
+BIND_S: Final = 120
+"""How long a hint lasts once its node is ready."""
+_NODES_TRIED: Final = 3
+
+
+class HintTracker:
+    """`hints` has the current hints by pod UID. They override the annotations, which may lag."""
+
+    def __init__(self) -> None:
+        self.hints: dict[str, PlacementHint] = {}
+        self._is_restored = False
+
+    def adopt(self, result: ScaleUpPlan, now_s: float, provision_s: float) -> None:
+        """Create a slot for each node that the optimizer has filled."""
+        expires = int(now_s + min(provision_s, HOLD_S_MAX / 2))
+        for step in result.steps if result.assigned else ():
+            for node in step.nodes:
+                if node.pods[0].uid not in result.assigned:
+                    continue
+                hint = PlacementHint(group=step.group.name, slot=node.pods[0].uid, expires=expires)
+                for pod in node.pods:
+                    self.hints[pod.uid] = replace(hint, devices=result.assigned.get(pod.uid, ()))
+
+    def reserve(
+        self,
+        pending: Sequence[Pod],
+        groups: Sequence[SizedGroup],
+        ready: Mapping[str, str],
+        context: ApplyContext,
+        now_s: float,
+    ) -> tuple[SizedGroup, ...]:
+        """Hold capacity for the hinted pods, and return the groups without the claimed upcoming nodes.
+
+        `ready` maps the usable nodes to their groups.
+        """
+        slots = self._take_slots(pending, now_s)
+        ledger = context.overlay.ledger
+        pod_counts = ledger.resources.used[ledger.resources.index(PODS)]
+        unclaimed: dict[str, list[str]] = defaultdict(list)
+        names = ready.keys() - {slot.node for slot in slots}
+        for name in sorted(names, key=lambda name: (pod_counts[ledger.rows[name]], name)):
+            unclaimed[ready[name]].append(name)
+        upcoming = Counter({each.group.name: each.upcoming for each in groups})
+        is_growing = upcoming.total() > 0
+        provided = {each.group.name for each in groups if each.size and not each.closed}
+        for slot, pods in slots.items():
+            if slot.node:
+                if slot.node in ready:
+                    self._keep(slot, place_assigned(pods, ledger.rows[slot.node], context))
+            elif node := _claim_node(pods, unclaimed[slot.group], context):
+                self._keep(replace(slot, node=node, expires=int(now_s) + BIND_S), pods)
+            elif upcoming[slot.group]:
+                upcoming[slot.group] -= 1
+                self._keep(slot, pods)
+            elif is_growing and slot.group in provided and not any(each.devices for each in pods):
+                # Pods that bypass the extender take each other's places, so wait for all nodes.
+                self._keep(slot, pods)
+        return tuple(replace(each, upcoming=upcoming[each.group.name]) for each in groups)
+
+    def patches(self, pending: Iterable[Pod]) -> list[tuple[Pod, str | None]]:
+        """Return the pods whose annotation is out of date, with its new value."""
+        wanted = ((pod, self.hints.get(pod.uid)) for pod in pending)
+        encoded = ((pod, hint.encode() if hint else None) for pod, hint in wanted)
+        return [
+            (pod, text) for pod, text in encoded if pod.annotations.get(HINT_ANNOTATION) != text
+        ]
+
+    def _take_slots(
+        self, pending: Sequence[Pod], now_s: float
+    ) -> dict[PlacementHint, list[PodAssignment]]:
+        """Remove all hints, and return those that still apply by slot, in their planned order."""
+        if not self._is_restored:
+            self._restore(pending, now_s)
+        pods, slots = {pod.uid: pod for pod in pending}, defaultdict(list)
+        for uid, hint in self.hints.items():
+            if uid in pods and now_s < hint.expires:
+                slots[replace(hint, devices=())].append(PodAssignment(pods[uid], hint.devices))
+        self.hints = {}
+        return slots
+
+    def _restore(self, pending: Sequence[Pod], now_s: float) -> None:
+        stored = {pod.uid: hint for pod in pending if (hint := active_hint(pod, now_s))}
+        # A crash may have left the node's name on only some pods of a slot.
+        named = {hint.slot: hint for hint in stored.values() if hint.node}
+        self.hints = {
+            uid: replace(named.get(hint.slot, hint), devices=hint.devices)
+            for uid, hint in stored.items()
+        }
+        self._is_restored = True
+
+    def _keep(self, slot: PlacementHint, pods: Iterable[PodAssignment]) -> None:
+        self.hints |= {each.pod.uid: replace(slot, devices=each.devices) for each in pods}
+
+
+def _claim_node(pods: Sequence[PodAssignment], nodes: list[str], context: ApplyContext) -> str:
+    """Place all pods on one of the first nodes and take it off the list; empty if none has room."""
+    overlay = context.overlay
+    for name in nodes[:_NODES_TRIED]:
+        overlay.fork()
+        if len(place_assigned(pods, overlay.ledger.rows[name], context)) == len(pods):
+            overlay.commit()
+            nodes.remove(name)
+            return name
+        overlay.revert()
+    return ""

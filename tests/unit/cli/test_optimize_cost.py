@@ -1,0 +1,165 @@
+"""`--optimize cost` of `plan` and `consolidate`."""
+
+import pytest
+
+from springtide.engine.cost.supply import MissingPriceError
+from tests.support.builders.fleets import InstanceType, Shape, group_documents, pending_pods
+from tests.support.builders.gpu_clusters import GPU, hami_node, manifest, node_groups, stored
+from tests.support.builders.manifests import api_object
+from tests.support.builders.scale_down import budget, invoke, on_card, report_of
+
+OPTIMIZE = ("--optimize=cost", "--optimize-timeout=1m")
+TYPES = (InstanceType("big", 3, 4, 24576), InstanceType("small", 1, 1, 24576, cpu=16))
+FIVE_CARDS = pending_pods([Shape(5, 16000, cpu_milli=1000), Shape(5, 8000, cpu_milli=1000)])
+
+
+def sizes(report):
+    return [group["sizeAfter"] for group in report["groups"]]
+
+
+def test_the_table_compares_with_the_greedy_plan_and_the_bound():
+    objects = group_documents(TYPES) + FIVE_CARDS
+
+    text = invoke("plan", objects, *OPTIMIZE).stdout
+
+    assert "The new nodes cost 4.00 per hour, 33.3% less than the greedy plan's 6.00." in text
+    assert "The lower bound is 4.00 (gap 0.0%)." in text
+    assert "The new nodes cost 6.00 per hour." in invoke("plan", objects).stdout
+
+
+@pytest.mark.parametrize(
+    ("fields", "flags", "expected"),
+    [
+        ({}, [], [1, 1]),
+        ({"big": {"minSize": 2}}, [], [0, 5]),
+        ({"big": {"minSize": 2}}, ["--enforce-node-group-min-size"], [2, 0]),
+        ({"small": {"zeroOrMax": True, "maxSize": 2}}, [], [1, 2]),
+        ({"big": {"price": 5}}, ["--max-cores-total=64"], [1, 1]),
+        ({"small": {"price": 0, "maxSize": 1}}, [], [1, 1]),
+        ({"small": {"priority": 9}}, ["--expander=priority"], [0, 5]),
+    ],
+)
+def test_sizes_limits_and_priorities_are_respected(fields, flags, expected):
+    report = report_of("plan", group_documents(TYPES, **fields) + FIVE_CARDS, *OPTIMIZE, *flags)
+
+    assert (sizes(report), report["isSatisfied"]) == (expected, True)
+
+
+def test_daemon_sets_take_their_share_of_each_node():
+    template = {"spec": manifest("agent", {"cpu": 15})["spec"]}
+    daemons = api_object("DaemonSet", "agent", version="apps/v1") | {"spec": {"template": template}}
+
+    report = report_of("plan", [*group_documents(TYPES), daemons, *FIVE_CARDS], *OPTIMIZE)
+
+    assert (sizes(report), report["optimization"]["greedyPods"]) == ([1, 2], [])
+
+
+def test_plain_gpus_are_optimized():
+    groups = {
+        each.name: {
+            "price": each.price,
+            "template": {"capacity": {"cpu": "8", "memory": "8Gi", GPU: str(each.cards)}},
+        }
+        for each in TYPES
+    }
+    pods = [stored(f"job-{index}", {GPU: 1}) for index in range(9)]
+
+    assert sizes(report_of("plan", [node_groups(**groups), *pods], *OPTIMIZE)) == [2, 1]
+
+
+def test_only_whole_gangs_get_nodes():
+    gangs = {
+        "met": pending_pods([Shape(5, 20000)]),
+        "unmet": pending_pods([Shape(2, 20000), Shape(1, 99000)], "u"),
+    }
+    for name, pods in gangs.items():
+        for pod in pods:
+            pod["metadata"]["annotations"] = {"springtide.io/gang": name}
+
+    report = report_of("plan", group_documents(TYPES) + gangs["met"] + gangs["unmet"], *OPTIMIZE)
+
+    assert sizes(report) == [1, 1]
+    assert [each["gang"] for each in report["gangs"] if each["isMet"]] == ["default/met"]
+
+
+def test_pods_with_anti_affinity_are_placed_greedily():
+    term = {
+        "labelSelector": {"matchLabels": {"app": "db"}},
+        "topologyKey": "kubernetes.io/hostname",
+    }
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    apart = pending_pods([Shape(2, 500)], "db", affinity=affinity)
+    for pod in apart:
+        pod["metadata"]["labels"] = {"app": "db"}
+
+    report = report_of("plan", group_documents(TYPES) + FIVE_CARDS + apart, *OPTIMIZE)
+
+    assert sorted(report["optimization"]["greedyPods"]) == ["default/db0-0", "default/db0-1"]
+    assert (sizes(report), report["isSatisfied"]) == ([1, 1], True)
+
+
+def test_pods_that_need_hints_are_counted():
+    small_first = pending_pods([Shape(5, 8000), Shape(5, 16000)])
+
+    report = report_of("plan", group_documents(TYPES[1:]) + small_first, *OPTIMIZE)
+
+    assert (report["price"], report["optimization"]["pendingWithoutHints"]) == (5, 2)
+
+
+def test_without_time_the_greedy_plan_stands():
+    flags = ("--optimize=cost", "--optimize-timeout=1ns")
+
+    report = report_of("plan", group_documents(TYPES) + FIVE_CARDS, *flags)
+
+    assert (report["price"], report["optimization"]["isTimedOut"]) == (6, True)
+
+
+@pytest.mark.parametrize("command", ["plan", "consolidate"])
+def test_a_group_without_a_price_is_named(command):
+    with pytest.raises(MissingPriceError, match=r"needs a price for small\. Set groups"):
+        invoke(command, group_documents(TYPES, small={"price": None}) + FIVE_CARDS, *OPTIMIZE)
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        (["--optimize-timeout=1s"], "requires --optimize cost"),
+        (["--optimize=cost", "--optimize-timeout=0"], "must be positive"),
+        (["--optimize=cost", "--balance-similar-groups"], "mutually exclusive"),
+    ],
+)
+def test_contradictory_flags_are_rejected(flags, message):
+    assert message in invoke("plan", [], *flags).stderr
+
+
+def one_full_and_one_sparse_node(**fields):
+    return [
+        *group_documents(TYPES, **fields),
+        hami_node("big-1", 4),
+        hami_node("big-2", 4),
+        *(on_card(f"db-{card}", "big-1", 20000, card) for card in range(4)),
+        *(on_card(f"web-{card}", "big-2", 8000, card) for card in range(3)),
+    ]
+
+
+def test_a_node_is_replaced_by_a_cheaper_one():
+    report = report_of("consolidate", one_full_and_one_sparse_node(), *OPTIMIZE)
+
+    (removed,) = report["removable"]
+    assert report["added"] == [{"name": "small-new-1", "group": "small", "price": 1}]
+    assert (removed["name"], report["saving"]) == ("big-2", 2)
+    assert [each["node"] for each in removed["moves"]] == ["small-new-1"] * 3
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [*one_full_and_one_sparse_node(), budget(0)],
+        one_full_and_one_sparse_node(big={"minSize": 2}),
+        one_full_and_one_sparse_node(small={"price": 3}),
+    ],
+)
+def test_no_replacement_breaks_a_rule_or_saves_nothing(objects):
+    report = report_of("consolidate", objects, *OPTIMIZE)
+
+    assert (report["added"], report["removable"]) == ([], [])
