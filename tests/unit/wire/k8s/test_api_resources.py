@@ -19,7 +19,7 @@ def test_what_is_nobodys_business_is_not_asked_for(kind: str) -> None:
 
 
 def test_config_maps_are_chosen_by_their_label_or_name() -> None:
-    config_maps, status = (each for each in RESOURCES if each.kind == "ConfigMap")
+    config_maps, _companion, status = (each for each in RESOURCES if each.kind == "ConfigMap")
 
     assert config_maps.selector == "app.kubernetes.io/component=hami-scheduler"
     assert status.field_selector == "metadata.name=cluster-autoscaler-status"
