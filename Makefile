@@ -122,8 +122,18 @@ kubectl: setup ## Download kubectl for the plugin tests into the user's cache
 controlplane: setup ## Build the test control plane into the user's cache (needs Go)
 	@$(BIN)/python tools/controlplane/build.py
 
+.PHONY: addons
+addons: controlplane ## Build kwok, Karpenter and Cluster API into the user's cache (needs Go)
+	@$(BIN)/python -m tools.addons.build
+
+.PHONY: sandbox
+sandbox: controlplane ## Run a local cluster with simulated GPU nodes, the extender and the autoscaler (needs Go)
+	@$(BIN)/python -m tools.addons.build kwok
+	@command -v kubectl >/dev/null || $(BIN)/python tools/kubectl.py
+	@$(BIN)/python -m tools.sandbox $(ARGS)
+
 .PHONY: e2e
-e2e: controlplane kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
+e2e: controlplane addons kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
 	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
 
 $(CACHE)/kubernetes-%/bin/kube-apiserver:
@@ -139,7 +149,7 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane kubectl ## Run the long tests: memory growth, mixed versions, long simulations
+soak: controlplane addons kubectl ## Run the long tests: memory growth, mixed versions, long simulations
 	$(PYTEST) -m soak $(ARGS)
 
 .PHONY: lock

@@ -59,7 +59,10 @@ class Driver:
 
     def nodes(self):
         found = by_name(self._plane, NODES) if self._plane else {}
-        return {key: decode_node(json.dumps(each).encode(), DecodeCache()) for key, each in found.items()}
+        return {
+            key: decode_node(json.dumps(each).encode(), DecodeCache())
+            for key, each in found.items()
+        }
 
     def groups(self):
         return self.run(self.provider.groups(self.nodes()))
@@ -158,7 +161,9 @@ def machine_deployment(connect, capi_plane, name):
 @pytest.fixture
 def machine_pool(connect, capi_plane, name):
     spec = create_group(capi_plane, "MachinePool", name, L4, max_size=MAX)
-    return connect("clusterapi", auto_discovery=(spec,), cloud_config=capi_plane.kubeconfig("admin"))
+    return connect(
+        "clusterapi", auto_discovery=(spec,), cloud_config=capi_plane.kubeconfig("admin")
+    )
 
 
 @pytest.fixture
@@ -211,7 +216,11 @@ def test_only_the_named_instance_is_ever_deleted(driver):
     driver.call("delete_instances", [chosen])
 
     assert (driver.group().target, driver.running()) == (2, [first, last])
-    for call in (("delete_instances", [chosen]), ("delete_instances", [first, "other"]), ("decrease_target", 1)):
+    for call in (
+        ("delete_instances", [chosen]),
+        ("delete_instances", [first, "other"]),
+        ("decrease_target", 1),
+    ):
         with pytest.raises(ProviderError):
             driver.call(*call)
     group = driver.group()
@@ -327,7 +336,10 @@ def test_grpc_reads_a_template_that_kubernetes_serialized(externalgrpc, plane, n
         },
     }
     wanted = decode_node(json.dumps(plane.create(NODES, node)).encode(), DecodeCache())
-    headers = {"Authorization": "Bearer admin-token", "Accept": "application/vnd.kubernetes.protobuf"}
+    headers = {
+        "Authorization": "Bearer admin-token",
+        "Accept": "application/vnd.kubernetes.protobuf",
+    }
     request = urllib.request.Request(f"{plane.url}{NODES}/{name}", headers=headers)
     with urllib.request.urlopen(request, context=plane.trust) as response:
         (serialized,) = values(response.read().removeprefix(b"k8s\0"), 2)

@@ -86,7 +86,11 @@ def files(sandbox, *documents):
 
 def kwok_flags(sandbox, *groups, **faults):
     config = sandbox.write("kwok.yaml", {"registrationDelay": "500ms", "groups": faults})
-    return ["--cloud-provider=kwok", f"--cloud-config={config}", files(sandbox, node_groups(*groups))]
+    return [
+        "--cloud-provider=kwok",
+        f"--cloud-config={config}",
+        files(sandbox, node_groups(*groups)),
+    ]
 
 
 @pytest.fixture
@@ -134,7 +138,11 @@ def placeholder(sandbox):
     )
     config = sandbox.write("placeholder.yaml", {"priorityClassName": "system-cluster-critical"})
     return Provider(
-        ["--cloud-provider=placeholder", f"--cloud-config={config}", files(sandbox, node_groups(group))],
+        [
+            "--cloud-provider=placeholder",
+            f"--cloud-config={config}",
+            files(sandbox, node_groups(group)),
+        ],
         [("POST", pods), ("DELETE", pods)],
         [("PATCH", "/api/v1/nodes/")],
         pods,
@@ -255,7 +263,9 @@ def test_a_faulty_group_is_reported_and_the_next_one_used(sandbox, fault, timeou
         device_profile("small", device={"memoryMiB": 8000}),
     )
     sandbox.start_autoscaler(
-        *kwok_flags(sandbox, *groups, faulty=fault), files(sandbox, *profiles), "--expander=priority"
+        *kwok_flags(sandbox, *groups, faulty=fault),
+        files(sandbox, *profiles),
+        "--expander=priority",
     )
 
     add_pods(sandbox, 1)

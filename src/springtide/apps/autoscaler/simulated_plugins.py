@@ -66,7 +66,8 @@ def encode_registration(
     node: str, profile: DeviceProfile, families: Mapping[str, DeviceFamily]
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return the annotations and the capacity of a node with these devices."""
-    annotations, capacity = {}, {}
+    annotations: dict[str, str] = {}
+    capacity = {}
     for name, _ in profile.devices:
         family, inventory = families[name], profile_inventory(name, profile)
         promised = inventory.devices if isinstance(inventory, Inventory) else ()

@@ -68,7 +68,11 @@ def create_group(plane, kind, name, node_labels, *, max_size=10):
         "bootstrap": {"dataSecretName": "none"},
         "infrastructureRef": {"apiGroup": INFRA_GROUP, "kind": infra_kind, "name": name},
     }
-    spec = {"clusterName": "test", "replicas": 0, "template": {"metadata": {"labels": labels}, "spec": machine}}
+    spec = {
+        "clusterName": "test",
+        "replicas": 0,
+        "template": {"metadata": {"labels": labels}, "spec": machine},
+    }
     if not is_pool:
         strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
         spec |= {"selector": {"matchLabels": labels}, "rollout": {"strategy": strategy}}
@@ -92,7 +96,10 @@ def _crd(kind):
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     plural = f"{kind.lower()}s"
     return {
-        "metadata": {"name": f"{plural}.{INFRA_GROUP}", "labels": {"cluster.x-k8s.io/v1beta2": "v1"}},
+        "metadata": {
+            "name": f"{plural}.{INFRA_GROUP}",
+            "labels": {"cluster.x-k8s.io/v1beta2": "v1"},
+        },
         "spec": {
             "group": INFRA_GROUP,
             "scope": "Namespaced",

@@ -22,7 +22,11 @@ def start_karpenter(plane):
     install_crds(plane, crds)
     plane.create(
         "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",
-        {"apiVersion": "karpenter.kwok.sh/v1alpha1", "kind": "KWOKNodeClass", "metadata": {"name": "default"}},
+        {
+            "apiVersion": "karpenter.kwok.sh/v1alpha1",
+            "kind": "KWOKNodeClass",
+            "metadata": {"name": "default"},
+        },
     )
     offered = [
         {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]},

@@ -74,4 +74,4 @@ def test_a_simulated_registration_matches_its_profile(device):
     annotations, _ = encode_registration("node", profile, families)
 
     registered = registered_on(Node(name="node", annotations=annotations), families)
-    assert compare_inventory(profile.devices, registered).outcome.name == "MATCH"
+    assert compare_inventory(profile.devices, registered).outcome.name == "VERIFIED"

@@ -41,7 +41,8 @@ def test_a_group_shrinks_only_if_cluster_api_will_delete_the_chosen_machine(give
 
 
 @pytest.mark.parametrize(
-    "status", [{"failureMessage": "quota"}, {"deprecated": {"v1beta1": {"failureMessage": "quota"}}}]
+    "status",
+    [{"failureMessage": "quota"}, {"deprecated": {"v1beta1": {"failureMessage": "quota"}}}],
 )
 def test_a_failed_machine_is_deleted_without_a_drain_only_if_it_has_no_node(status):
     machines = machine("x", **status), machine("y", nodeRef={"name": "y"}, **status)
@@ -54,7 +55,10 @@ def test_a_failed_machine_is_deleted_without_a_drain_only_if_it_has_no_node(stat
 def test_standby_and_terminating_instances_do_not_fill_the_desired_capacity():
     states = "Pending:Wait", "InService", "Terminating:Wait", "Standby"
     asg = auto_scaling_group(
-        Instances=[{"InstanceId": "i-1", "AvailabilityZone": "z", "LifecycleState": each} for each in states]
+        Instances=[
+            {"InstanceId": "i-1", "AvailabilityZone": "z", "LifecycleState": each}
+            for each in states
+        ]
     )
 
     assert [each.state for each in asg.members] == ["Creating", "Running", "Deleting"]
