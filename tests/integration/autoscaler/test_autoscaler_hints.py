@@ -40,6 +40,20 @@ async def test_neither_later_loops_nor_a_restart_add_nodes():
 
 
 @in_virtual_time
+async def test_later_pods_share_the_nodes_that_are_starting():
+    cluster = tight_workload(1, 2, boot_s=600)
+    cluster.deploy("a", 0)
+    cluster.start(**OPTIMIZE)
+
+    for replicas in range(7):
+        cluster.deploy("a", replicas, 8000)
+        await cluster.run(35)
+
+    assert cluster.targets == {"cheap": 6, "dear": 0}
+    assert [each["devices"] for each in hints(cluster)] == [[0]] * 12
+
+
+@in_virtual_time
 async def test_a_stock_out_moves_the_hints_to_another_group():
     cluster = tight_workload(1, 2, stock=0, stock_out="error")
     cluster.start(**OPTIMIZE)

@@ -22,9 +22,9 @@ def test_the_table_compares_with_the_greedy_plan_and_the_bound():
 
     text = invoke("plan", objects, *OPTIMIZE).stdout
 
-    assert "The new nodes cost 4.00 per hour, 33.3% less than the greedy plan's 6.00." in text
+    assert "The new nodes cost 4.00 per hour, 20.0% less than the greedy plan's 5.00." in text
     assert "The lower bound is 4.00 (gap 0.0%)." in text
-    assert "The new nodes cost 6.00 per hour." in invoke("plan", objects).stdout
+    assert "The new nodes cost 5.00 per hour." in invoke("plan", objects).stdout
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_the_table_compares_with_the_greedy_plan_and_the_bound():
         ({"big": {"minSize": 2}}, [], [0, 5]),
         ({"big": {"minSize": 2}}, ["--enforce-node-group-min-size"], [2, 0]),
         ({"small": {"zeroOrMax": True, "maxSize": 2}}, [], [1, 2]),
-        ({"big": {"price": 5}}, ["--max-cores-total=64"], [1, 1]),
+        ({"big": {"price": 5}}, ["--max-cores-total=64", "--expander=least-nodes"], [1, 1]),
         ({"small": {"price": 0, "maxSize": 1}}, [], [1, 1]),
         ({"small": {"priority": 9}}, ["--expander=priority"], [0, 5]),
     ],
@@ -111,7 +111,7 @@ def test_without_time_the_greedy_plan_stands():
 
     report = report_of("plan", group_documents(TYPES) + FIVE_CARDS, *flags)
 
-    assert (report["price"], report["optimization"]["isTimedOut"]) == (6, True)
+    assert (report["price"], report["optimization"]["isTimedOut"]) == (5, True)
 
 
 @pytest.mark.parametrize("command", ["plan", "consolidate"])

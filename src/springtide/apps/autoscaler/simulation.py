@@ -25,10 +25,12 @@ from springtide.engine.scaledown import (
     immovable_nodes,
 )
 from springtide.engine.scaleup.apply import ApplyContext
+from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.events import not_triggered_message
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
+from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
@@ -151,8 +153,15 @@ class Simulator:
             return given
         unusable = given.starting | given.deleted | given.draining
         ready = {name: group for name, group in given.group_of.items() if name not in unusable}
+        templates = [
+            each.template for each in given.groups if isinstance(each.template, NodeTemplate)
+        ]
+        starts = prepare_estimates(templates, state.tables, overlay, ())
         context = ApplyContext(
-            tables=state.tables, overlay=overlay, classifier=state.classifier, starts={}
+            tables=state.tables,
+            overlay=overlay,
+            classifier=state.classifier,
+            starts={each.template.group.name: each for each in starts},
         )
         groups = self._hints.reserve(state.picture.waiting, given.groups, ready, context, now_s)
         return replace(given, groups=groups)
@@ -206,7 +215,7 @@ class Simulator:
 
         context = self._context
         try:
-            found = planner.plan_cheapest(inputs, chain, timeout_s)
+            found = planner.plan_cheapest(inputs, chain, timeout_s, in_any_order=True)
         except supply.MissingPriceError as error:
             # A newly discovered group must not leave pods pending.
             context.metrics.errors.labels("configurationError").inc()
@@ -242,7 +251,7 @@ class Simulator:
             },
             group_of=given.group_of,
             deleting=given.draining | given.deleted,
-            excluded=given.starting,
+            excluded=given.starting.union(self._hints.stand_ins),
             kept=frozenset(name for _, name in (*result.fitting, *filled.placed)).union(nominated),
         )
 

@@ -23,14 +23,21 @@ _NODES_TRIED: Final = 3
 
 
 class HintTracker:
-    """`hints` has the current hints by pod UID. They override the annotations, which may lag."""
+    """`hints` has the current hints by pod UID. They override the annotations, which may lag.
+
+    `stand_ins` names the ledger rows that `reserve` has added for upcoming nodes, with their slots.
+    """
 
     def __init__(self) -> None:
         self.hints: dict[str, PlacementHint] = {}
+        self.stand_ins: dict[str, PlacementHint] = {}
         self._is_restored = False
 
     def adopt(self, result: ScaleUpPlan, now_s: float, provision_s: float) -> None:
-        """Create a slot for each node that the optimizer has filled."""
+        """Create a slot for each node that the optimizer has filled. Later pods may join a slot."""
+        self.hints |= {
+            pod.uid: self.stand_ins[name] for pod, name in result.fitting if name in self.stand_ins
+        }
         expires = int(now_s + min(provision_s, HOLD_S_MAX / 2))
         for step in result.steps if result.assigned else ():
             for node in step.nodes:
@@ -59,22 +66,29 @@ class HintTracker:
         names = ready.keys() - {slot.node for slot in slots}
         for name in sorted(names, key=lambda name: (pod_counts[ledger.rows[name]], name)):
             unclaimed[ready[name]].append(name)
-        upcoming = Counter({each.group.name: each.upcoming for each in groups})
-        is_growing = upcoming.total() > 0
+        upcoming = {each.group.name: each.upcoming for each in groups}
         provided = {each.group.name for each in groups if each.size and not each.closed}
+        claimed: Counter[str] = Counter()
         for slot, pods in slots.items():
             if slot.node:
                 if slot.node in ready:
-                    self._keep(slot, place_assigned(pods, ledger.rows[slot.node], context))
+                    self._place(slot, pods, ledger.rows[slot.node], context)
             elif node := _claim_node(pods, unclaimed[slot.group], context):
-                self._keep(replace(slot, node=node, expires=int(now_s) + BIND_S), pods)
-            elif upcoming[slot.group]:
-                upcoming[slot.group] -= 1
-                self._keep(slot, pods)
-            elif is_growing and slot.group in provided and not any(each.devices for each in pods):
-                # Pods that bypass the extender take each other's places, so wait for all nodes.
-                self._keep(slot, pods)
-        return tuple(replace(each, upcoming=upcoming[each.group.name]) for each in groups)
+                named = replace(slot, node=node, expires=int(now_s) + BIND_S)
+                self._place(named, pods, ledger.rows[node], context)
+            elif slot.group in context.starts and claimed[slot.group] < upcoming[slot.group]:
+                claimed[slot.group] += 1
+                name = f"{slot.group}-upcoming-{claimed[slot.group]}"
+                self.stand_ins[name] = slot
+                self._place(slot, pods, context.starts[slot.group].add(name), context)
+            elif slot.group in provided and any(upcoming.values()):
+                # Pods that bypass the extender take each other's places, so they wait for all nodes.
+                self.hints |= {each.pod.uid: slot for each in pods if not each.devices}
+        counted = ((each, claimed[each.group.name]) for each in groups)
+        return tuple(
+            replace(each, upcoming=each.upcoming - count, absent=max(0, each.absent - count))
+            for each, count in counted
+        )
 
     def patches(self, pending: Iterable[Pod]) -> list[tuple[Pod, str | None]]:
         """Return the pods whose annotation is out of date, with its new value."""
@@ -94,7 +108,7 @@ class HintTracker:
         for uid, hint in self.hints.items():
             if uid in pods and now_s < hint.expires:
                 slots[replace(hint, devices=())].append(PodAssignment(pods[uid], hint.devices))
-        self.hints = {}
+        self.hints, self.stand_ins = {}, {}
         return slots
 
     def _restore(self, pending: Sequence[Pod], now_s: float) -> None:
@@ -107,18 +121,22 @@ class HintTracker:
         }
         self._is_restored = True
 
-    def _keep(self, slot: PlacementHint, pods: Iterable[PodAssignment]) -> None:
-        self.hints |= {each.pod.uid: replace(slot, devices=each.devices) for each in pods}
+    def _place(
+        self, slot: PlacementHint, pods: Iterable[PodAssignment], row: int, context: ApplyContext
+    ) -> None:
+        """Give a hint, with the devices that they really get, to the pods that fit the row."""
+        for each in place_assigned(pods, row, context):
+            held = context.overlay.ledger.holdings[each.pod.uid].shares
+            devices = sorted(share.position for _, shares in held for share in shares)
+            self.hints[each.pod.uid] = replace(slot, devices=tuple(devices))
 
 
 def _claim_node(pods: Sequence[PodAssignment], nodes: list[str], context: ApplyContext) -> str:
-    """Place all pods on one of the first nodes and take it off the list; empty if none has room."""
+    """Take one of the first nodes off the list if all pods fit it; otherwise return an empty name."""
     overlay = context.overlay
     for name in nodes[:_NODES_TRIED]:
-        overlay.fork()
-        if len(place_assigned(pods, overlay.ledger.rows[name], context)) == len(pods):
-            overlay.commit()
-            nodes.remove(name)
-            return name
-        overlay.revert()
+        with overlay.trial():
+            if all(place_assigned([each], overlay.ledger.rows[name], context) for each in pods):
+                nodes.remove(name)
+                return name
     return ""

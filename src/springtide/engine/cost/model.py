@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.engine.cost.problem import Floats, NodeSupply, NodeType, Packing, Pattern, fit_count
 from springtide.engine.devices.family import PodDeviceRequest
@@ -87,6 +88,14 @@ class CostModel:
         return layout
 
 
+def with_spare_core(node: NodeType) -> NodeType:
+    """Keep pods that request no cores off cards whose cores are used up, which would reject them."""
+    shares = node.shares.copy()
+    if node.card_capacity[1]:
+        shares[(node.widths > 0) & (shares[:, 1] == 0), 1] = 1 / 1024
+    return replace(node, shares=shares)
+
+
 def _assign(pattern: Pattern, node: NodeType, queues: Sequence[deque[Pod]]) -> list[PodAssignment]:
     """Take the pods of one node from the queues, and choose their cards."""
     pods = []
@@ -96,7 +105,7 @@ def _assign(pattern: Pattern, node: NodeType, queues: Sequence[deque[Pod]]) -> l
         for _ in range(min(int(pattern.counts[shape]), len(queues[shape]))):
             cards = np.argsort(-left, kind="stable")[: int(node.widths[shape])]
             left[cards] -= 1
-            pods.append(PodAssignment(queues[shape].popleft(), tuple(cards.tolist())))
+            pods.append(PodAssignment(queues[shape].popleft(), tuple(sorted(cards.tolist()))))
     return pods
 
 

@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.cost.bound import lower_bound
-from springtide.engine.cost.model import CostModel
+from springtide.engine.cost.model import CostModel, with_spare_core
 from springtide.engine.cost.problem import NodeSupply, PackingProblem
 from springtide.engine.cost.search import countdown, find_packing
 from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
@@ -43,8 +43,13 @@ class CheapestPlan(msgspec.Struct, frozen=True, kw_only=True):
     is_timed_out: bool = False
 
 
-def plan_cheapest(inputs: PlanInput, chain: Sequence[Expander], timeout_s: float) -> CheapestPlan:
-    """Compute the plan, leaving the ledger unchanged. Raises `MissingPriceError`."""
+def plan_cheapest(
+    inputs: PlanInput, chain: Sequence[Expander], timeout_s: float, *, in_any_order: bool = False
+) -> CheapestPlan:
+    """Compute the plan, leaving the ledger unchanged. Raises `MissingPriceError`.
+
+    With `in_any_order`, the pods of a card fit whichever of them is scheduled first.
+    """
     usable, ledger = priced_templates(inputs.groups), inputs.tables.ledger
     started_s = inputs.clock.monotonic_s()
     greedy = plan(inputs, chain)
@@ -62,7 +67,7 @@ def plan_cheapest(inputs: PlanInput, chain: Sequence[Expander], timeout_s: float
         return CheapestPlan(plan=greedy, greedy=greedy, greedy_pods=pods)
     problem = PackingProblem(
         demand=model.demand,
-        types=model.types,
+        types=list(map(with_spare_core, model.types)) if in_any_order else model.types,
         supplies=[_supply(item, greedy, inputs) for item, _ in usable],
         limits=cluster_limits(usable, ledger, inputs.bounds),
     )

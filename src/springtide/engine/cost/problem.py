@@ -7,7 +7,7 @@ import numpy as np
 import numpy.typing as npt
 
 Floats = npt.NDArray[np.float64]
-"""Amounts and counts. They are whole numbers, which double precision holds exactly."""
+"""Amounts and counts, all of which double precision holds exactly."""
 
 
 class NodeSupply(msgspec.Struct, frozen=True, kw_only=True):
