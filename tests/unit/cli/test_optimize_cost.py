@@ -45,6 +45,14 @@ def test_sizes_limits_and_priorities_are_respected(fields, flags, expected):
     assert (sizes(report), report["isSatisfied"]) == (expected, True)
 
 
+def test_a_prohibitive_price_does_not_blur_the_others():
+    types = (*TYPES, InstanceType("never", 1e12, 8, 24576))
+
+    report = report_of("plan", group_documents(types) + FIVE_CARDS, *OPTIMIZE)
+
+    assert (report["price"], report["optimization"]["lowerBound"]) == (4, 4)
+
+
 def test_daemon_sets_take_their_share_of_each_node():
     template = {"spec": manifest("agent", {"cpu": 15})["spec"]}
     daemons = api_object("DaemonSet", "agent", version="apps/v1") | {"spec": {"template": template}}

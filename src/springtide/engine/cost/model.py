@@ -100,7 +100,8 @@ def _assign(pattern: Pattern, node: NodeType, queues: Sequence[deque[Pod]]) -> l
     """Take the pods of one node from the queues, and choose their cards."""
     pods = []
     # A card whose cores are used up rejects even pods that request none, so they go first.
-    for shape in sorted(np.flatnonzero(pattern.counts), key=lambda each: node.shares[each, 1] > 0):
+    shapes: list[int] = np.flatnonzero(pattern.counts).tolist()
+    for shape in sorted(shapes, key=lambda each: node.shares[each, 1] > 0):
         left = pattern.cards[:, shape].copy()
         for _ in range(min(int(pattern.counts[shape]), len(queues[shape]))):
             cards = np.argsort(-left, kind="stable")[: int(node.widths[shape])]

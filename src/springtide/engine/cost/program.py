@@ -1,5 +1,6 @@
 """A linear or mixed-integer program for HiGHS that minimizes the price of the added nodes."""
 
+from statistics import median_low
 from typing import Final
 
 import highspy
@@ -12,6 +13,8 @@ from springtide.model.columns import Int32
 
 GAP: Final = 0.002
 """A solution this close to its bound is not improved any further."""
+_COST_MAX: Final = 1e4
+"""Keeps a prohibitive price from ruining the precision. A lowered cost leaves the bound valid."""
 
 
 class Solution(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -26,24 +29,25 @@ class FleetProgram:
     """Starts with the rows `demand` and `supply`, and the columns `added`, with all their limits.
 
     The caller adds columns that count pods in `demand` and used nodes in `supply`. Costs are in units
-    of the highest price.
+    of the median price.
     """
 
     def __init__(self, problem: PackingProblem, *, is_integer: bool) -> None:
-        self._highs = highspy.Highs()
+        self._highs = highspy.Highs()  # type: ignore[no-untyped-call]  # its constructor has no annotations
         self._is_integer = is_integer
         self._highs.setOptionValue("output_flag", False)  # noqa: FBT003
         self._highs.setOptionValue("threads", 1)
         self._highs.setOptionValue("mip_rel_gap", GAP)
         self._highs.setOptionValue("presolve", "on" if is_integer else "off")
         supplies = problem.supplies
-        self._unit = max(each.price for each in supplies) or 1.0
+        self._unit = median_low([each.price for each in supplies if each.price] or [1.0])
+        self.costs = [min(each.price / self._unit, _COST_MAX) for each in supplies]
         self.demand = self.add_rows(len(problem.demand), lower=problem.demand)
         self.supply = self.add_rows(len(supplies), upper=[each.prepaid for each in supplies])
         self.added = self.add_columns(
             self.supply,
             -np.eye(len(supplies)),
-            cost=[each.price / self._unit for each in supplies],
+            cost=self.costs,
             lower=[each.least for each in supplies],
             upper=[each.most for each in supplies],
         )

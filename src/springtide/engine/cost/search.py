@@ -98,7 +98,8 @@ class _Search:
     ) -> dict[Pattern, float]:
         """Solve the linear program, adding patterns for some rounds. Return those that it uses."""
         program = FleetProgram(problem, is_integer=False)
-        program.add_columns(program.demand, np.eye(len(problem.demand)), cost=_UNPLACED_COST)
+        penalty = _UNPLACED_COST * max(1.0, *program.costs)
+        program.add_columns(program.demand, np.eye(len(problem.demand)), cost=penalty)
         fresh = [
             *parents,
             *self._by_waste(list(self._pool.values()), problem.demand)[:_COLUMNS_MAX],

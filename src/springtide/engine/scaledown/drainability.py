@@ -112,6 +112,10 @@ class DrainRules:
                 )
         return DrainCheck(pods=tuple(moved), daemon_pods=tuple(daemons), awaited=tuple(awaited))
 
+    def recheck(self, pods: Iterable[Pod]) -> Unremovable | None:
+        """Check pods that have passed before. Only their budgets can have changed."""
+        return self.check(pods).blocked if self._selectors else None
+
     def consume(self, pods: Iterable[Pod]) -> bool:
         """Charge evictions to their budgets, and return whether all may happen at once."""
         if not self._selectors:

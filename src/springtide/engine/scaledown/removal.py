@@ -78,15 +78,18 @@ class RemovalSimulator:
 
     def remove(self, name: str) -> NodeRemoval | Unremovable:
         """Remove the node if its pods may be evicted and fit elsewhere."""
-        check = self.rules.check(self.pods_on(name))
-        if obstacle := check.blocked or self.evacuate(name, check.pods):
+        row = self._ledger.rows[name]
+        check = self.rules.check(self.cluster.evictable.residents.on(row))
+        arrivals = self._arrivals[row].values()
+        pods = (*check.pods, *arrivals)
+        if obstacle := check.blocked or self.rules.recheck(arrivals) or self.evacuate(name, pods):
             return obstacle
         return NodeRemoval(
             node=name,
             group=self.cluster.group_of.get(name, ""),
-            pods=check.pods,
+            pods=pods,
             awaited=check.awaited,
-            is_risky=not self.rules.consume(check.pods),
+            is_risky=not self.rules.consume(pods),
         )
 
     def evacuate(self, name: str, pods: Sequence[Pod]) -> Unremovable | None:
