@@ -22,9 +22,9 @@ def test_the_table_compares_with_the_greedy_plan_and_the_bound():
 
     text = invoke("plan", objects, *OPTIMIZE).stdout
 
-    assert "The new nodes cost 4.00 per hour, 33.3% less than the greedy plan's 6.00." in text
+    assert "The new nodes cost 4.00 per hour, 20.0% less than the greedy plan's 5.00." in text
     assert "The lower bound is 4.00 (gap 0.0%)." in text
-    assert "The new nodes cost 6.00 per hour." in invoke("plan", objects).stdout
+    assert "The new nodes cost 5.00 per hour." in invoke("plan", objects).stdout
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_the_table_compares_with_the_greedy_plan_and_the_bound():
         ({"big": {"minSize": 2}}, [], [0, 5]),
         ({"big": {"minSize": 2}}, ["--enforce-node-group-min-size"], [2, 0]),
         ({"small": {"zeroOrMax": True, "maxSize": 2}}, [], [1, 2]),
-        ({"big": {"price": 5}}, ["--max-cores-total=64"], [1, 1]),
+        ({"big": {"price": 5}}, ["--max-cores-total=64", "--expander=least-nodes"], [1, 1]),
         ({"small": {"price": 0, "maxSize": 1}}, [], [1, 1]),
         ({"small": {"priority": 9}}, ["--expander=priority"], [0, 5]),
     ],
@@ -43,6 +43,14 @@ def test_sizes_limits_and_priorities_are_respected(fields, flags, expected):
     report = report_of("plan", group_documents(TYPES, **fields) + FIVE_CARDS, *OPTIMIZE, *flags)
 
     assert (sizes(report), report["isSatisfied"]) == (expected, True)
+
+
+def test_a_prohibitive_price_does_not_blur_the_others():
+    types = (*TYPES, InstanceType("never", 1e12, 8, 24576))
+
+    report = report_of("plan", group_documents(types) + FIVE_CARDS, *OPTIMIZE)
+
+    assert (report["price"], report["optimization"]["lowerBound"]) == (4, 4)
 
 
 def test_daemon_sets_take_their_share_of_each_node():
@@ -111,7 +119,7 @@ def test_without_time_the_greedy_plan_stands():
 
     report = report_of("plan", group_documents(TYPES) + FIVE_CARDS, *flags)
 
-    assert (report["price"], report["optimization"]["isTimedOut"]) == (6, True)
+    assert (report["price"], report["optimization"]["isTimedOut"]) == (5, True)
 
 
 @pytest.mark.parametrize("command", ["plan", "consolidate"])
