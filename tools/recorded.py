@@ -22,6 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from tools.replay import (
     autoscaler,
     autoscaler_cluster_state,
+    autoscaler_scale_down,
     autoscaler_scale_up,
     base,
     configurations,
@@ -126,8 +127,8 @@ def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
     if reason:
         return skipped(reason)
     differences = replay(case)
-    if differences and case["kind"] == "scale-up":
-        listed = autoscaler_scale_up.listed_difference(case)
+    if differences and case["kind"] in LISTED_DIFFERENCES:
+        listed = LISTED_DIFFERENCES[case["kind"]](case)
         if listed is not None:
             return skipped(listed)
     return compared(differences)
@@ -154,7 +155,12 @@ PLAIN: dict[str, Callable[[Case], list[str]]] = {
 AUTOSCALER: Mapping[str, Callable[[Case], list[str]]] = {
     **autoscaler.REPLAYS,
     "cluster-state": autoscaler_cluster_state.replay_cluster_state,
+    "scale-down": autoscaler_scale_down.replay_scale_down,
     "scale-up": autoscaler_scale_up.replay_scale_up,
+}
+LISTED_DIFFERENCES = {
+    "scale-down": autoscaler_scale_down.listed_difference,
+    "scale-up": autoscaler_scale_up.listed_difference,
 }
 REPLAYS: dict[str, Replay] = {
     "kube": replay_kube,

@@ -15,6 +15,9 @@ from springtide.model.pod import Owner, Pod
 HELD_REASONS: Final = frozenset({"WaitingForPreemption", "WaitingForPreviousNode", "Restarting"})
 """PodScheduled reasons of the gang scheduler that cannot be derived from the cluster's objects."""
 
+VOLCANO_GENERATED_PREFIX = "podgroup-"
+"""Starts the names of the groups that Volcano generates for pods without one."""
+
 
 class GangApi(StrEnum):
     """The API group that declares a gang; `ANNOTATION` is Springtide's own."""

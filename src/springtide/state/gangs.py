@@ -10,7 +10,14 @@ from typing import Final
 
 import msgspec
 
-from springtide.model.gang import Gang, GangApi, GangMember, GangTask, PodGroup
+from springtide.model.gang import (
+    VOLCANO_GENERATED_PREFIX,
+    Gang,
+    GangApi,
+    GangMember,
+    GangTask,
+    PodGroup,
+)
 from springtide.model.pod import GangLink, Pod
 from springtide.model.problem import InputProblem
 from springtide.wire.k8s.gang_links import (
@@ -23,8 +30,6 @@ SIZE_DIGITS_MAX: Final = 9
 FAILED: Final = "Failed"
 SUCCEEDED: Final = "Succeeded"
 ANNOTATION_API: Final = GangApi.ANNOTATION
-# Prefix of the groups that Volcano generates for pods without one.
-VOLCANO_GENERATED_PREFIX: Final = "podgroup-"
 
 Key = tuple[str, str, str]
 """A group: API, namespace and name."""

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
+from springtide.engine.autoscaler.hints import HintTracker
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -23,9 +24,13 @@ from springtide.engine.scaledown import (
     as_pending,
     immovable_nodes,
 )
+from springtide.engine.scaleup.apply import ApplyContext
+from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.events import not_triggered_message
+from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
+from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
@@ -66,6 +71,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
 
     increases: Sequence[GroupIncrease] = ()
     unhelped: Sequence[tuple[Sequence[Pod], str]] = ()
+    hints: Sequence[tuple[Pod, str | None]] = ()
     unneeded: Mapping[str, str] = {}
     unremovable: Mapping[str, int] = {}
     protected: Collection[str] = ()
@@ -89,6 +95,7 @@ class Simulator:
         self._context = context
         self._cache = context.informers.cache
         self._is_companion = is_companion
+        self._hints = HintTracker()
         self._warnings: set[str] = set()
 
     def run(self, given: SimulationInput, now_s: float) -> Simulation:
@@ -100,10 +107,13 @@ class Simulator:
             context.metrics.pending.labels("unschedulable").set(len(pending))
             overlay = Overlay(state.picture.ledger)
             with overlay.trial():
+                given = self._reserve_hinted(state, given, overlay, now_s)
                 pending += self._displace(given.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
                     result = self._plan(state, given, pending, overlay)
+                self._hints.adopt(result, now_s, context.settings.registry.provision_s)
                 simulation = Simulation(
+                    hints=self._hints.patches(state.picture.waiting),
                     increases=_increases(result),
                     unhelped=_unhelped(result),
                     # An extender may change its mind although no object changes.
@@ -118,19 +128,46 @@ class Simulator:
     def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
         """Return the pods to plan for, and when the next delayed pod is due."""
         settings, waiting = self._context.settings, state.picture.waiting
-        chosen, next_s = set(), inf
+        chosen, next_s = [], inf
         for pod in waiting:
             if not needs_node(pod, settings):
+                continue
+            # The other autoscaler serves all other pods, including our placeholders.
+            if self._is_companion and not state.device_models.device_resources(pod.spec):
                 continue
             if (due_s := _due_s(pod, settings.new_pod_delay_s)) > now_s:
                 next_s = min(next_s, due_s)
             else:
-                chosen.add(pod.uid)
+                chosen.append(pod)
+        if not state.picture.gangs:
+            return chosen, next_s
+        uids = {pod.uid for pod in chosen}
         for gang in state.picture.gangs:
             # A gang scheduler may mark only the first member that does not fit.
-            if not chosen.isdisjoint(members := [pod.uid for pod in gang.pods]):
-                chosen.update(members)
-        return [pod for pod in waiting if pod.uid in chosen], next_s
+            if not uids.isdisjoint(members := [pod.uid for pod in gang.pods]):
+                uids.update(members)
+        return [pod for pod in waiting if pod.uid in uids], next_s
+
+    def _reserve_hinted(
+        self, state: ClusterState, given: SimulationInput, overlay: Overlay, now_s: float
+    ) -> SimulationInput:
+        """Hold the capacity that earlier optimized plans gave to pods, and return what is left."""
+        if self._context.settings.optimize_s is None:
+            return given
+        unusable = given.starting | given.deleted | given.draining
+        ready = {name: group for name, group in given.group_of.items() if name not in unusable}
+        templates = [
+            each.template for each in given.groups if isinstance(each.template, NodeTemplate)
+        ]
+        starts = prepare_estimates(templates, state.tables, overlay, ())
+        context = ApplyContext(
+            tables=state.tables,
+            overlay=overlay,
+            classifier=state.classifier,
+            starts={each.template.group.name: each for each in starts},
+        )
+        groups = self._hints.reserve(state.picture.waiting, given.groups, ready, context, now_s)
+        return replace(given, groups=groups)
 
     def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
         """Return the pods that will be recreated after their eviction, released from their nodes."""
@@ -161,6 +198,7 @@ class Simulator:
             clock=self._context.clock,
             bounds=settings.limits,
             manner=settings.scale_up,
+            settled=frozenset(self._hints.hints),
         )
         prices = PriceModel(cluster_size=ledger.count)
         with overlay.trial():
@@ -168,8 +206,32 @@ class Simulator:
             for name in given.starting | given.deleted:
                 overlay.release_all([pod.uid for pod in self._cache.pods_on(name)])
                 overlay.vacate(ledger.rows[name])
-            rng = self._context.rng
-            return plan(inputs, build_expanders(settings.expanders, prices=prices, rng=rng))
+            chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
+            if settings.optimize_s is None:
+                return plan(inputs, chain)
+            return self._plan_cheapest(inputs, chain, settings.optimize_s)
+
+    def _plan_cheapest(
+        self, inputs: PlanInput, chain: Sequence[Expander], timeout_s: float
+    ) -> ScaleUpPlan:
+        from springtide.engine.cost import planner, supply  # noqa: PLC0415 - HiGHS is slow to load
+
+        context = self._context
+        try:
+            found = planner.plan_cheapest(inputs, chain, timeout_s, in_any_order=True)
+        except supply.MissingPriceError as error:
+            # A newly discovered group must not leave pods pending.
+            context.metrics.errors.labels("configurationError").inc()
+            context.log("configuration", is_fault=True, message=f"{error} Planning greedily.")
+            return plan(inputs, chain)
+        if found.plan.price:
+            context.log(
+                "plan_optimized",
+                price=found.plan.price,
+                greedy_price=found.greedy.price,
+                lower_bound=round(found.bound, 6),
+            )
+        return found.plan
 
     def _reserve(
         self, state: ClusterState, given: SimulationInput, result: ScaleUpPlan, overlay: Overlay
@@ -177,20 +239,22 @@ class Simulator:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
         arriving = {pod.uid: pod for pod, _ in result.fitting}
         arriving |= {pod.uid: pod for pod in state.picture.waiting if not pod.scheduled_reason}
-        filled = fill_nodes(list(arriving.values()), state.tables, overlay, state.classifier)
+        unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
+        filled = fill_nodes(unhinted, state.tables, overlay, state.classifier)
         nominated = (pod.nominated_node for pod, _ in state.picture.apart if pod.nominated_node)
         return ScaleDownInput(
             tables=state.tables,
             classifier=state.classifier,
             evictable=state.picture.evictable,
             pod_groups=self._cache.objects.pod_groups,
+            devices=self._cache.objects.device_objects,
             groups={
                 each.group.name: replace(given.provided[each.group.name], group=each.group)
                 for each in given.groups
             },
             group_of=given.group_of,
             deleting=given.draining | given.deleted,
-            excluded=given.starting,
+            excluded=given.starting.union(self._hints.stand_ins),
             kept=frozenset(name for _, name in (*result.fitting, *filled.placed)).union(nominated),
         )
 
@@ -215,6 +279,11 @@ class Simulator:
         """Count extender calls, and log each problem once while it lasts."""
         metrics = self._context.metrics
         warnings = {f"{each.object}: {each.message}" for each in state.problems}
+        provided = {each.group.name for each in state.picture.groups}
+        if not provided:
+            warnings.add("The provider has no node groups. Check --nodes and the discovery flag.")
+        for name in {each.name for each in self._cache.objects.groups} - provided:
+            warnings.add(f"The NodeGroups entry {name} is unused: the provider has no such group.")
         for each in state.heard.account().reports if self._cache.objects.scheduler else ():
             if each.treatment == "Called":
                 metrics.extender_calls.labels(each.extender).inc(each.calls)

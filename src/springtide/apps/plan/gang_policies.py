@@ -5,16 +5,14 @@ because the place of a new node in the network is unknown.
 """
 
 from collections import Counter
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.engine.gang.tally import tally
 from springtide.engine.gang_scheduler.allocate import allocate_job
-from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import GangResult, PlanInput, ScaleUpPlan
-from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.gang import Gang
 from springtide.model.gang_job import Job, Task, Waiting, WaitReason
@@ -26,13 +24,13 @@ _NO_SCALE_UP: Final = "No nodes are added for it, because their place in the net
 
 
 def plan_with_policies(
-    inputs: PlanInput, chain: Sequence[Expander], policies: PolicyJobs
+    inputs: PlanInput, solve: Callable[[PlanInput], ScaleUpPlan], policies: PolicyJobs
 ) -> ScaleUpPlan:
     """Compute a scale-up plan, leaving the ledger unchanged."""
     planner = _PolicyPlanner(inputs, policies)
     with policies.session.trial(), planner.overlay.trial():
         planner.allocate()
-        return planner.complete(plan(planner.remainder(), chain))
+        return planner.complete(solve(planner.remainder()))
 
 
 class _PolicyPlanner:

@@ -56,6 +56,8 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
     manner: ScaleUpOptions = ScaleUpOptions()
     calls: ExtenderCallOptions | None = None
     namespace: str = ""
+    optimize_s: float | None = None
+    """Search for the cheapest plan for at most this long."""
 
 
 def run(
@@ -82,13 +84,24 @@ def run(
         prices = PriceModel(cluster_size=state.picture.ledger.count)
         inputs = replace(_plan_input(state, request, clock), progress=onlooker.progress)
         chain = build_expanders(request.expanders, prices=prices, rng=rng)
+        optimization = None
+
+        def solve(given: PlanInput) -> ScaleUpPlan:
+            nonlocal optimization
+            if request.optimize_s is None:
+                return plan(given, chain)
+            from springtide.apps.plan.cost import optimize  # noqa: PLC0415 - HiGHS is slow to load
+
+            cheapest, optimization = optimize(given, chain, request.optimize_s)
+            return cheapest
+
         if jobs := find_policy_jobs(found, state):
             # Imported late to keep start-up fast.
             from springtide.apps.plan.gang_policies import plan_with_policies  # noqa: PLC0415
 
-            result = plan_with_policies(inputs, chain, jobs)
+            result = plan_with_policies(inputs, solve, jobs)
         else:
-            result = plan(inputs, chain)
+            result = solve(inputs)
     log_plan(result, state.picture, onlooker.tell)
     snapshot, frameworks, account = state.picture, state.judges, state.heard.account()
     notes = (
@@ -99,7 +112,7 @@ def run(
         *exceeded_quota_notes(snapshot.ledger.quotas),
         *account.notes,
     )
-    return compose(
+    report = compose(
         result,
         snapshot,
         read=input_report(found, notes),
@@ -114,6 +127,7 @@ def run(
         remedies=remedies(result.obstacles, frameworks, state.families, snapshot)
         | webhook_remedies(result.obstacles, state.device_models),
     )
+    return replace(report, optimization=optimization or msgspec.UNSET)
 
 
 def _plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:

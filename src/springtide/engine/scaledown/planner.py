@@ -1,0 +1,174 @@
+"""Tracks unneeded nodes from loop to loop.
+
+`update` simulates removals and leaves the ledger unchanged. `deletable` applies only timers and
+limits, so it is cheap to call without a new simulation.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from math import inf
+
+from springtide.engine.scaledown.budgets import within_budgets
+from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
+from springtide.engine.scaledown.removal import RemovalSimulator
+from springtide.engine.scaledown.rescheduler import PlacementMemory
+from springtide.engine.scaledown.results import NodeRemoval, Unremovable, UnremovableReason
+from springtide.engine.scaleup.quotas import ResourceCounts, node_counts, node_inventories
+from springtide.engine.templates.builder import is_node_ready
+from springtide.model.overlay import Overlay
+from springtide.model.provider import ProviderGroup
+
+
+class ScaleDownPlanner:
+    """By node name, `unneeded` has the time since when, and `unremovable` why the others stay."""
+
+    def __init__(self, options: ScaleDownOptions) -> None:
+        self._options = options
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget all nodes, which restarts their timers."""
+        self.unneeded: dict[str, float] = {}
+        self.unremovable: dict[str, Unremovable] = {}
+        self._removals: list[NodeRemoval] = []
+        self._recheck_at_s: dict[str, float] = {}
+        self._timers: dict[str, tuple[float, UnremovableReason]] = {}
+        self._updated_s, self._interval_s = -inf, inf
+        self.memory = PlacementMemory()
+        self._groups: Mapping[str, ProviderGroup] = {}
+        self._registered: Counter[str] = Counter()
+        self._capacity: dict[str, ResourceCounts] = {}
+
+    def update(
+        self, cluster: ScaleDownInput, now_s: float, candidates: Sequence[str] | None = None
+    ) -> None:
+        """Find the unneeded nodes, trying `candidates` in order; by default, all that may go."""
+        ledger = cluster.tables.ledger
+        self._interval_s = min(self._interval_s, max(1.0, now_s - self._updated_s))
+        self._updated_s = now_s
+        self.unremovable = {}
+        self._groups, self._registered = cluster.groups, Counter(cluster.group_of.values())
+        self._recheck_at_s = {name: at for name, at in self._recheck_at_s.items() if at > now_s}
+        checker = EligibilityChecker(cluster, self._options, now_s)
+        eligible = []
+        for name in self._scalable(cluster) if candidates is None else candidates:
+            if name in self._recheck_at_s:
+                self.unremovable[name] = Unremovable(UnremovableReason.RECENTLY_UNREMOVABLE)
+            elif reason := checker.check(name):
+                self.unremovable[name] = Unremovable(reason)
+            else:
+                eligible.append(name)
+        if candidates is None:
+            eligible.sort(
+                key=lambda name: (not _is_empty(cluster, name), name not in self.unneeded)
+            )
+        self._removals = sorted(
+            self._simulate(cluster, eligible, now_s), key=lambda each: (bool(each.pods), each.node)
+        )
+        self.unneeded = {each.node: self.unneeded.get(each.node, now_s) for each in self._removals}
+        self._timers = {}
+        for name, since_s in self.unneeded.items():
+            options = checker.options[cluster.group_of[name]]
+            self._timers[name] = (
+                (since_s + options.unneeded_s, UnremovableReason.NOT_UNNEEDED_LONG_ENOUGH)
+                if is_node_ready(ledger.nodes[ledger.rows[name]])
+                else (since_s + options.unready_s, UnremovableReason.NOT_UNREADY_LONG_ENOUGH)
+            )
+        if self._options.capacity_min:
+            self._capacity = {
+                name: node_counts(ledger.nodes[row], node_inventories(ledger, row))
+                for name, row in ledger.rows.items()
+                if name not in cluster.deleting
+            }
+
+    def deletable(self, now_s: float, in_progress: Sequence[NodeRemoval] = ()) -> list[NodeRemoval]:
+        """Return the removals to start now."""
+        due, _ = self.due(now_s, in_progress)
+        atomic = {name for name, each in self._groups.items() if each.group.is_zero_or_max}
+        return within_budgets(due, in_progress, atomic, self._options)
+
+    def due(
+        self, now_s: float, in_progress: Sequence[NodeRemoval] = ()
+    ) -> tuple[list[NodeRemoval], dict[str, UnremovableReason]]:
+        """Return the unneeded nodes that timers and minimums let go, and why the others wait."""
+        started = {each.node for each in in_progress}
+        leaving = Counter(each.group for each in in_progress)
+        remaining = [own for name, own in self._capacity.items() if name not in started]
+        spare = {
+            key: max(0, sum(own.get(key, 0) for own in remaining) - minimum)
+            for key, minimum in self._options.capacity_min
+        }
+        due, waiting = [], {}
+        for each in (each for each in self._removals if each.node not in started):
+            group, capacity = self._groups[each.group], self._capacity.get(each.node, {})
+            due_s, too_early = self._timers[each.node]
+            if now_s <= due_s:
+                waiting[each.node] = too_early
+            elif group.target - leaving[each.group] <= group.group.min_size:
+                waiting[each.node] = UnremovableReason.MIN_SIZE
+            elif any(capacity.get(key, 0) > left for key, left in spare.items()):
+                waiting[each.node] = UnremovableReason.MIN_CAPACITY
+            else:
+                leaving[each.group] += 1
+                spare = {key: left - capacity.get(key, 0) for key, left in spare.items()}
+                due.append(each)
+        waiting |= {each.node: UnremovableReason.ON_COMPLETION for each in due if each.awaited}
+        due = [each for each in due if not each.awaited]
+        waiting |= dict.fromkeys(self._partial_groups(due), UnremovableReason.ATOMIC)
+        due.sort(key=lambda each: (self._groups[each.group].group.is_zero_or_max, each.is_risky))
+        return [each for each in due if each.node not in waiting], waiting
+
+    def _partial_groups(self, removals: Sequence[NodeRemoval]) -> list[str]:
+        """Return the nodes of atomic groups that would not be removed as a whole."""
+        counts = Counter(each.group for each in removals)
+        partial = {
+            name
+            for name, count in counts.items()
+            if self._groups[name].group.is_zero_or_max
+            and count not in (self._groups[name].target, self._registered[name])
+        }
+        return [each.node for each in removals if each.group in partial]
+
+    def _scalable(self, cluster: ScaleDownInput) -> list[str]:
+        """Return the started nodes of the groups that are above their minimum size."""
+        names = []
+        for name in sorted(cluster.tables.ledger.rows.keys() - cluster.excluded):
+            group = cluster.groups.get(cluster.group_of.get(name, ""))
+            if group is None:
+                self.unremovable[name] = Unremovable(UnremovableReason.NOT_AUTOSCALED)
+            elif group.target <= group.group.min_size:
+                self.unremovable[name] = Unremovable(UnremovableReason.MIN_SIZE)
+            else:
+                names.append(name)
+        return names
+
+    def _simulate(
+        self, cluster: ScaleDownInput, names: Sequence[str], now_s: float
+    ) -> list[NodeRemoval]:
+        # Finding many more nodes than can be deleted at once would only lengthen the loop.
+        per_loop = self._options.parallelism_max
+        loops = max(1, int(self._options.unneeded_s / self._interval_s))
+        wanted = min(len(self.unneeded) + 2 * per_loop, (loops + 1) * per_loop)
+        removals = []
+        overlay = Overlay(cluster.tables.ledger)
+        with overlay.trial():
+            simulator = RemovalSimulator(cluster, overlay, self._options, now_s, self.memory)
+            for name in names:
+                if wanted <= 0:
+                    break
+                result = simulator.remove(name)
+                if isinstance(result, NodeRemoval):
+                    removals.append(result)
+                    wanted -= not cluster.groups[result.group].group.is_zero_or_max
+                    continue
+                self.unremovable[name] = result
+                if result.reason is not UnremovableReason.RESERVED:
+                    self._recheck_at_s[name] = now_s + self._options.recheck_s
+        self.memory.age()
+        return removals
+
+
+def _is_empty(cluster: ScaleDownInput, name: str) -> bool:
+    pods = cluster.evictable.residents.on(cluster.tables.ledger.rows[name])
+    return all(pod.is_daemon or pod.is_mirror for pod in pods)
