@@ -5,12 +5,13 @@ import gzip
 import json
 import tempfile
 import threading
+import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.figure import Figure, process_cpu_s, process_peak_mib, wall_s
-from springtide.apps.gang_scheduler.controller import REQUESTS_MAX
+from springtide.apps.gang_scheduler.controller import PERIOD_S, REQUESTS_MAX
 from springtide.edge import cluster as api
 from tests.e2e.support.bulk import admin_cluster, create_all
 from tests.e2e.support.controlplane import MISSING, assets, control_plane
@@ -77,6 +78,7 @@ def _binding(cluster: NpuCluster) -> Iterator[Figure]:
         before_s = process_cpu_s(pid)
         # The gang is one pod short until the timing starts.
         _submit(cluster, "gang", SIZE, "springtide-gang", minMember=SIZE + 1)
+        time.sleep(2 * PERIOD_S)  # Like the loop, the scheduler knows the pods beforehand.
         patch = f"{GROUPS}/gang", {"spec": {"minMember": SIZE}}
         ours_s = wall_s(lambda: until_bound(lambda: cluster.patch(*patch)))
     eventually(lambda: cluster.metric("run", "bound_pods_total"), lambda found: found == SIZE)

@@ -142,7 +142,7 @@ class GangController(ABC):
         self.context.informers.changed.set()
 
     async def _cycle(self) -> float:
-        """Plan and act, and return the time spent on planning."""
+        """Plan and act, and return the time spent on planning for a changed cluster."""
         context, started_s = self.context, self.context.clock.monotonic_s()
         cache, (version, planned_s) = context.informers.flush(), self._planned
         if (
@@ -175,7 +175,7 @@ class GangController(ABC):
         self._store.invalidate()
         self._publish()
         await self.act()
-        return spent_s
+        return spent_s if version != cache.version else 0
 
     def _publish(self) -> None:
         for key, text in self._store.changes(self.decisions).items():
