@@ -21,6 +21,7 @@ _RESOURCE_PATTERNS: Final = {
     "Neuron": r"aws\.amazon\.com/neuron",
     "TPU": r"google\.com/tpu",
 }
+_HAMI_NAMES: Final = {"Neuron": "AWSNeuron"}
 _CLOUD_PRODUCT_LABELS: Final = (
     "cloud.google.com/gke-accelerator",
     "k8s.amazonaws.com/accelerator",
@@ -60,7 +61,7 @@ def plain_accelerators(
     """Yield the accelerators in a node's capacity or allocatable, each with its number of units."""
     for resource, quantity in resources:
         family = accelerator_family(resource)
-        if family and family not in hami_families and quantity.nano > 0:
+        if family and _HAMI_NAMES.get(family, family) not in hami_families and quantity.nano > 0:
             yield _describe(family, resource, labels), quantity.value()
 
 

@@ -14,6 +14,7 @@ from springtide.engine.devices.peak_usage import collapse
 from springtide.engine.extender import DeviceScheduler
 from springtide.model.device import Device, DeviceUsage
 from springtide.model.pod import Pod
+from springtide.vendors.amd import AmdGpu
 from springtide.vendors.nvidia.codec import MIG_ALLOCATIONS, created_mig_instances
 from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.vendors.nvidia.mig import MODE
@@ -83,8 +84,10 @@ class _Exposition:
         self._with_legacy = with_legacy
         self._lines: dict[str, list[str]] = {name: [] for name in _HELP}
 
-    def add(self, name: str, labels: str, value: float) -> None:
-        self._lines[name].append(f"{name}{{{labels}}} {value}\n")
+    def add(self, name: str, labels: str, value: float, *, percent_of: int = 0) -> None:
+        """Add a sample, as a percentage if a total is given. Legacy metrics keep the raw value."""
+        shown = -(-value * 100 // percent_of) if percent_of else value
+        self._lines[name].append(f"{name}{{{labels}}} {shown}\n")
         if self._with_legacy and name in LEGACY:
             self.add(*to_legacy(name, labels), value)
 
@@ -101,7 +104,7 @@ async def render_device_metrics(
 ) -> bytes:
     """Render the metrics. `pods` is the pod cache, by UID."""
     text = _Exposition(with_legacy=with_legacy)
-    for family in live.families:
+    for family in [name for name in live.families if name in live.ledger.devices]:
         for first in range(0, live.ledger.count, ROWS_PER_BATCH):
             _add_nodes(text, live, family, range(first, first + ROWS_PER_BATCH))
             await asyncio.sleep(0)
@@ -130,16 +133,22 @@ def _add_device(text: _Exposition, node: str, device: Device, use: DeviceUsage) 
     named = f'node="{node}",device_uuid="{_escape_label(device.id)}",device_index="{device.index}"'
     plain, cores = f"{named},{kind},{_ZONE}", f'device_cores="{device.cores}"'
     limit = f'device_memory_limit="{device.memory_mib}"'
+    units = _compute_units(device)
     used_bytes = use.memory_mib * MIB
     text.add("hami_gpu_memory_limit_bytes", plain, device.memory_mib * MIB)
-    text.add("hami_gpu_core_limit_ratio", plain, device.cores)
+    text.add("hami_gpu_core_limit_ratio", plain, device.cores, percent_of=units)
     text.add("hami_gpu_memory_allocated_bytes", f"{named},{cores},{kind},{_ZONE}", used_bytes)
     text.add("hami_gpu_shared_count", plain, use.slots)
-    text.add("hami_gpu_core_allocated_ratio", plain, use.cores)
+    text.add("hami_gpu_core_allocated_ratio", plain, use.cores, percent_of=units)
     text.add("hami_node_gpu_overview", f"{named},{cores},{limit},{kind},{_ZONE}", used_bytes)
     if device.memory_mib:
         ratio = use.memory_mib / device.memory_mib
         text.add("hami_node_gpu_memory_allocated_ratio", plain, ratio)
+
+
+def _compute_units(device: Device) -> int:
+    """Return an AMD device's compute units, which HAMi reports as percentages, or else 0."""
+    return device.cores if device.type[:3].upper() == AmdGpu.name else 0
 
 
 def _add_pods(
@@ -151,13 +160,17 @@ def _add_pods(
             continue
         named = f'namespace="{held.namespace}",node="{held.node}",pod="{record.name}"'
         pod = f'{named},container_index="0"'
+        node = live.stock.get(held.node)
+        amd = node.inventories.get(AmdGpu.name) if node else None
+        units = {each.id: _compute_units(each) for each in amd.devices} if amd else {}
         for allocation in held.allocations:
             for charge in collapse(
                 allocation.containers, allocation.init_count, allocation.sidecars
             ):
                 labels = f'{pod},device_uuid="{_escape_label(charge.device_id)}",{_ZONE}'
                 text.add("hami_vgpu_memory_allocated_bytes", labels, charge.memory_mib * MIB)
-                text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores)
+                total = units.get(charge.device_id, 0)
+                text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores, percent_of=total)
 
         if MIG_ALLOCATIONS in record.annotations:
             _add_instances(text, live, held.node, record)

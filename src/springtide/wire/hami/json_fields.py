@@ -37,6 +37,19 @@ class JsonFields:
         value = self._value(name)
         return "" if value is None else self._checked(name, value, str)
 
+    def as_text(self, name: str) -> str:
+        """Return a free-form string, a number without its fraction, or else an empty string."""
+        value = self._value(name)
+        if isinstance(value, int | float) and not isinstance(value, bool):
+            return str(int(value))
+        return value if isinstance(value, str) else ""
+
+    def texts(self, name: str) -> tuple[tuple[str, str], ...]:
+        """Return an object of strings as sorted pairs, preserving the case of its keys."""
+        fields, value = self.nested(name), self._value(name)
+        keys = sorted(value) if isinstance(value, dict) else []
+        return tuple((key, fields.text(key)) for key in keys)
+
     def flag(self, name: str) -> bool:
         value = self._value(name)
         return False if value is None else self._checked(name, value, bool)
