@@ -3,11 +3,13 @@
 import asyncio
 import json
 import random
+from contextlib import suppress
 
 import numpy as np
 import pytest
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.simulated_plugins import encode_registration
 from springtide.apps.extender.device_metrics import render_device_metrics
 from springtide.cli.main import run
 from springtide.engine.placement.admission import admit_pod
@@ -15,10 +17,14 @@ from springtide.engine.simulation.evaluator import DeviceEvaluator, DeviceOnlyPo
 from springtide.engine.simulation.inventory import InventoryResolver
 from springtide.engine.simulation.stateless import NodeInspector, filter_nodes
 from springtide.model.device import Allocation
+from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.state.inputs import InvalidInputError
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
+from springtide.wire.documents import decode
 from springtide.wire.k8s import DecodeCache
 from springtide.wire.simulation.arguments import read_filter_request
+from springtide.wire.source import InputSource
 from tests.support.builders.families import SAMPLES
 from tests.support.harness.device_scheduler import SchedulerCluster
 
@@ -201,6 +207,16 @@ def test_a_captured_profile_scales_an_empty_group(name, cli):
     )
 
     assert planned(cli("plan -o json", cli("snapshot --anonymize", *objects))) == (0, 2)
+
+
+@every_family
+def test_kwok_simulates_a_profile_or_says_that_it_cannot(name, cli):
+    captured = cli("profile capture", SAMPLES[name].node_object("a"), default_device_config())
+    (profile,) = decode([InputSource("profile", captured.encode())]).profiles
+
+    with suppress(InvalidInputError):
+        annotations, _ = encode_registration("b", profile, FAMILIES)
+        assert len(FAMILIES[name].inventory(Node(name="b", annotations=annotations)).devices) == 8
 
 
 @every_family

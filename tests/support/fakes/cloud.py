@@ -1,6 +1,7 @@
 """An in-memory cloud provider whose instances become GPU nodes in an object store."""
 
 import itertools
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from math import inf
@@ -30,6 +31,7 @@ class Pool:
     driver_s: float = 60
     stock: float = inf
     stock_out: str = "instance"
+    registered_node: Callable[[str, int], dict] = hami_node
     machines: dict = field(default_factory=dict)
 
 
@@ -113,5 +115,5 @@ class FakeCloud:
                     self._store.create(NODES, "", node)
                     machine.joins_s, machine.state = inf, InstanceState.RUNNING
                 if machine.registers_s <= now_s:
-                    self._store.merge(NODES, "", key, hami_node(key, machine.cards))
+                    self._store.merge(NODES, "", key, pool.registered_node(key, machine.cards))
                     machine.registers_s = inf

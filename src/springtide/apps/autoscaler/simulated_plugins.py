@@ -72,7 +72,8 @@ def encode_registration(
         family, inventory = families[name], profile_inventory(name, profile)
         promised = inventory.devices if isinstance(inventory, Inventory) else ()
         devices = [replace(each, id=f"{node}-{each.id}") for each in promised]
-        for kind, encode in product(family.registrations(), (register.encode, colon.encode)):
+        annotated = [each for each in family.registrations() if not each.capacity]
+        for kind, encode in product(annotated, (register.encode, colon.encode)):
             written = {kind.annotations[0]: encode(devices)}
             read = family.inventory(Node(name=node, annotations=written))
             if isinstance(read, Inventory) and all(kind.word in each.type for each in devices):
