@@ -216,7 +216,8 @@ def test_kwok_simulates_a_profile_or_says_that_it_cannot(name, cli):
 
     with suppress(InvalidInputError):
         annotations, _ = encode_registration("b", profile, FAMILIES)
-        assert len(FAMILIES[name].inventory(Node(name="b", annotations=annotations)).devices) == 8
+        devices = FAMILIES[name].inventory(Node(name="b", annotations=annotations)).devices
+        assert len({each.id for each in devices if each.is_healthy}) == 8
 
 
 @every_family

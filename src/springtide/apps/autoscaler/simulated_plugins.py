@@ -76,7 +76,8 @@ def encode_registration(
         for kind, encode in product(annotated, (register.encode, colon.encode)):
             written = {kind.annotations[0]: encode(devices)}
             read = family.inventory(Node(name=node, annotations=written))
-            if isinstance(read, Inventory) and all(kind.word in each.type for each in devices):
+            ids = {each.id for each in read.devices} if isinstance(read, Inventory) else set()
+            if all(each.id in ids and kind.word in each.type for each in devices):
                 annotations |= written
                 capacity[kind.count] = str(sum(each.slots for each in devices))
                 break
