@@ -28,6 +28,7 @@ from springtide.model.gang_job import (
     Eviction,
     EvictionReason,
     Job,
+    MissReason,
     Waiting,
     WaitReason,
 )
@@ -179,9 +180,37 @@ class _Cycle:
                 if len(best.assignments) < len(job.pending):
                     best = max(best, search.plan(job, reason), key=lambda p: len(p.assignments))
             if best.assignments:
-                self._reserve(job, best, search)
+                self._reserve(job, self._with_displaced(job, best, search), search)
             else:
                 hopeless.add(shape)
+
+    def _with_displaced(
+        self, job: Job, plan: PreemptionPlan, search: VictimSearch
+    ) -> PreemptionPlan:
+        """Add the pods just placed elsewhere, if the same evictions let more of them return."""
+        session = self._session
+        fresh = filter(None, (session.assignments.get(task.pod.uid) for task in job.running))
+        displaced = [each for each in fresh if each.miss is MissReason.NODE_BUSY]
+        # The pods that still start now must reach the minimum by themselves.
+        if (
+            not (displaced and plan.victims)
+            or job.minimum > 1
+            or session.policy(job).block_size > 1
+        ):
+            return plan
+        tasks = [each.task for each in displaced]
+        session.fork()
+        for task in tasks:
+            session.release(task.pod.uid)
+        self.shares.charge(job, tasks, -1)
+        joint = search.attempt(unplaced(session, session.jobs[job.key]), plan.victims)
+        if joint.quality > PreemptionPlan((*plan.assignments, *displaced)).quality:
+            session.commit()
+            self._withdrawn += [task.pod.uid for task in tasks]
+            return joint
+        session.revert()
+        self.shares.charge(job, tasks)
+        return plan
 
     def _shape(self, job: Job) -> Hashable:
         """Return a key that is equal for jobs which the same evictions would help."""

@@ -48,6 +48,10 @@ class GangPolicy(Protocol):
         """Return the rule within a node, or None if the scheduler chooses no NPU chips."""
 
     @property
+    def block_size(self) -> int:
+        """Return how many consecutive ranks can only start and stop together."""
+
+    @property
     def restart_stages(self) -> tuple[tuple[int, int], ...]:
         """Return (cycles, ranks): a replacement pending that long restarts a block of that size."""
 

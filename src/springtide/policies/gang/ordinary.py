@@ -29,6 +29,7 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
     name: str
     chips: ChipRule | None = None
     restart_stages: tuple[tuple[int, int], ...] = ()
+    block_size: int = 1
 
     def place(self, session: Session, job: Job, preference: Preference) -> str:
         """Allocate as many pending ranks as fit."""

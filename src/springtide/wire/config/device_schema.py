@@ -102,6 +102,12 @@ class DeviceEntry(
             "Interconnect ID: one value for all devices, or one per device.", maxItems=DEVICES_MAX
         ),
     ] = ()
+    attributes: Annotated[
+        dict[str, str],
+        field_meta(
+            "Vendor properties: instanceType for AWS Neuron, profile IDs by name for Enflame DRS."
+        ),
+    ] = {}
     mig_geometries: Annotated[
         tuple[GeometryEntry, ...],
         field_meta("Supported MIG profiles; required in mode mig.", maxItems=SHAPES_MAX),

@@ -94,6 +94,8 @@ class ExtenderDocument(Strict, frozen=True, kw_only=True):
     access: AccessEntry = AccessEntry()
     enable_ascend: bool | None = None
     """Schedule Ascend devices. Default: true."""
+    enable_iluvatar: bool | None = None
+    """Schedule Iluvatar devices. Default: true."""
     legacy_metrics: bool = False
     """Also export the metric names used before HAMi 2.9."""
     scheduler_name: str = ""

@@ -2,6 +2,9 @@
 
 import pytest
 
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.policies.gang.registry import policy_for
 from tests.support.harness.topology_cluster import TopologyCluster, levels, racks, super_pods
 
 SOFT = {"super-pod-affinity": "soft"}
@@ -111,6 +114,7 @@ def test_r31_a_subhealthy_previous_node_is_the_last_choice(size, expected):
 def test_r32_an_older_job_leaves_another_its_nodes(pairs):
     cluster = TopologyCluster(2, 4)
     cluster.remember("a01 a00")
+    cluster.remember("a00 gone", "first")
     cluster.add_job("first", 2, annotations=pairs)
 
     assert cluster.place(2, pairs) == "a01 a00"
@@ -172,6 +176,28 @@ def test_an_elastic_job_grows_by_whole_blocks(pairs):
     cluster.nodes["b00"]["spec"].clear()
 
     assert cluster.place(6, pairs, minMember=2) == "a00 a01 b00 b01 - -"
+
+
+@each_policy
+def test_an_elastic_job_is_preempted_by_whole_blocks(pairs):
+    cluster = TopologyCluster(4, scheduler=GangScheduler(policy_for, (FairShare(),)))
+    cluster.place(4, pairs, minMember=1)
+
+    cluster.place(1, {}, name="urgent", spec={"priority": 9})
+
+    assert cluster.nodes_of("job") == ["a00", "a01"]
+
+
+@pytest.mark.parametrize("annotations", [{}, super_pods(1)])
+def test_a_rank_waits_for_the_node_that_its_job_frees_anyway(annotations):
+    cluster = TopologyCluster(3, scheduler=GangScheduler(policy_for, (FairShare(),)))
+    cluster.place(2, {}, name="train")
+    cluster.remember("a01 a00")
+    cluster.place(2, annotations, spec={"priority": 9}, minMember=1)
+
+    cluster.cycle()
+
+    assert cluster.nodes_of("job") == ["a01", "a00"]
 
 
 @each_policy
