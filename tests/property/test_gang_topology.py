@@ -90,12 +90,12 @@ def reschedule(kind, seed):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("count", [30, pytest.param(500, marks=pytest.mark.soak)])
-def test_every_feasible_job_is_placed_and_returns_close_to_the_maximum(kind, count):
+def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
     results = [reschedule(kind, seed) for seed in range(count)]
 
     ours, most = map(sum, zip(*results, strict=True))
     print(f"{kind}: {ours} of at most {most} ranks return")  # noqa: T201
-    assert (1 if kind.endswith("-sp") else 0.98) * most <= ours <= most
+    assert ours == most > 0
 
 
 @pytest.mark.parametrize("kind", KINDS)

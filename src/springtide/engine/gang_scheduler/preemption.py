@@ -117,7 +117,7 @@ class VictimSearch:
     def _spare(self, job: Job, plan: PreemptionPlan) -> PreemptionPlan:
         def without(spared: set[Victim]) -> PreemptionPlan:
             smaller = self.attempt(job, [each for each in plan.victims if each not in spared])
-            return smaller if len(smaller.assignments) >= len(plan.assignments) else plan
+            return smaller if smaller.quality >= plan.quality else plan
 
         rows = {each.holding.row for each in plan.assignments}
         if elsewhere := {each for each in plan.victims if rows.isdisjoint(each.rows)}:
@@ -136,13 +136,13 @@ class VictimSearch:
             _RETURN_COST_FACTOR * next(iter(order)).cost.accelerators,
             sum(each.count for each in job.pending),
         )
-        on_previous = [
+        rows_held = Counter(
             victim
             for each in job.pending
             for victim in self._on_row.get(rows.get(each.rank, -1), ())
             if victim in order and victim.cost.accelerators <= size_max
-        ]
-        on_previous.sort(key=lambda each: each.cost)
+        )
+        on_previous = sorted(rows_held, key=lambda each: (each.cost, -rows_held[each]))
         kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
         seen = set()
         for victim in merge(on_previous, order, key=lambda each: each.cost[:3]):

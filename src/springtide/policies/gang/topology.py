@@ -180,7 +180,8 @@ class _Search:
             for index, each in slots.items()
             if (each != common).any()
         }
-        for start in islice(dict(min(options.values(), key=len, default=[])), _PIN_ATTEMPTS_MAX):
+        scarcest = min(options.values(), key=len) if options else []
+        for start in islice(dict(scarcest), _PIN_ATTEMPTS_MAX):
             left, pinned, used = common.copy(), dict(self._running), set[int]()
             for index, places in options.items():
                 unused = [(path < start, path, row) for path, row in places if row not in used]

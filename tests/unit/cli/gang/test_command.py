@@ -77,9 +77,7 @@ def test_plan_reports_an_invalid_job_as_text_and_places_the_others(gang):
 
 @pytest.mark.parametrize(("churn", "least"), [(0, 1), (0.2, 0.8)])
 def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, least):
-    code, out, err = gang(
-        "simulate", EXAMPLES / "tidal", "--churn", churn, "--days=2", "-o", "json"
-    )
+    code, out, err = gang("simulate", EXAMPLES / "tidal", "--churn", churn, "-o", "json")
 
     report = json.loads(out)
     assert (code, err, len(report["policies"])) == (0, "", 5)
