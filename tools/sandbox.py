@@ -1,6 +1,7 @@
 """Run a local cluster with kwok, the extender and the autoscaler until interrupted.
 
-Run as `make sandbox`. Arguments are passed to `springtide autoscaler`.
+Run as `make sandbox`. Arguments are passed to `springtide autoscaler`, except that
+`ARGS=tidal` runs the gang scheduler's sandbox instead.
 """
 
 import shlex
@@ -11,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.e2e.support.autoscaler.sandbox import EXAMPLE, running_sandbox
+from tools import tidal_sandbox
 from tools.kubectl import find_kubectl
 
 INSTRUCTIONS = """
@@ -55,4 +57,7 @@ def main(flags: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    if sys.argv[1:] == ["tidal"]:
+        tidal_sandbox.main()
+    else:
+        main(sys.argv[1:])

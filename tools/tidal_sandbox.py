@@ -42,7 +42,3 @@ def main() -> None:
             print("Peak: training is evicted, and inference runs on", *cluster.rise(), flush=True)
             time.sleep(PAUSE_S)
             print("Off-peak: training runs on", *cluster.ebb(), flush=True)
-
-
-if __name__ == "__main__":
-    main()
