@@ -106,3 +106,4 @@ input:
   pods: 30
   skipped: 0
   notes: []
+price: 32.77

@@ -1,7 +1,9 @@
 """Simulates successive node removals, so that no two count on the same free capacity."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+from operator import attrgetter
 from typing import Final
 
 import numpy as np
@@ -9,15 +11,15 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import PODS
 from springtide.base.taints import Taint
-from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaledown.drainability import DrainRules
 from springtide.engine.scaledown.eligibility import DELETION_TAINT, EligibilityChecker
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
-from springtide.engine.scaledown.rescheduler import PlacementMemory, Rescheduler, as_pending
+from springtide.engine.scaledown.rescheduler import PlacementMemory, PodRun, Rescheduler, as_pending
 from springtide.engine.scaledown.results import NodeRemoval, Unremovable, UnremovableReason
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 
+_TRAITS: Final = attrgetter("spec", "namespace", "owner", "labels", "annotations")
 _DRAINING: Final = Taint(key=DELETION_TAINT, effect="NoSchedule")
 
 
@@ -36,7 +38,6 @@ class RemovalSimulator:
         self.overlay = overlay
         self._ledger = ledger = overlay.ledger
         self._rescheduler = Rescheduler(cluster.tables, overlay, memory or PlacementMemory())
-        self._previous: tuple[object, PodClass] | None = None
         self.rules = DrainRules(
             cluster.evictable.budgets, cluster.pod_groups, options, now_s, cluster.controllers
         )
@@ -59,16 +60,17 @@ class RemovalSimulator:
             pod.uid: names[row] for row, pods in self._arrivals.items() for pod in pods.values()
         }
 
-    def classify(self, pod: Pod) -> PodClass:
-        """Return the class of the pod's replacement."""
-        traits = pod.spec, pod.namespace, pod.owner, pod.labels, pod.annotations
-        if self._previous and self._previous[0] == traits:
-            return self._previous[1]
-        found = self.cluster.classifier.found(as_pending(pod))
-        # Replicas usually follow each other. Claims and extenders may tell them apart.
-        if not (pod.spec.volumes or pod.spec.device_claims or found.appearance):
-            self._previous = traits, found
-        return found
+    def classify(self, pods: Iterable[Pod]) -> Iterator[PodRun]:
+        """Yield the pods in order, with the class of their replacements."""
+        classify = self.cluster.classifier.found
+        for _, alike in groupby(pods, _TRAITS):
+            run = list(alike)
+            first, pod_class = run[0], classify(as_pending(run[0]))
+            if first.spec.volumes or first.spec.device_claims or pod_class.appearance:
+                # Claims and extenders may tell replicas apart.
+                yield from ((classify(as_pending(pod)), [pod]) for pod in run)
+            else:
+                yield pod_class, run
 
     def is_reserved(self, name: str) -> bool:
         """Return whether capacity on the node is held for pods that are not there yet."""
@@ -101,9 +103,8 @@ class RemovalSimulator:
         remaining[row] = False
         overlay.fork()
         self._release(row)
-        classified = [(pod, self.classify(pod)) for pod in pods]
         placed = self._rescheduler.place(
-            classified, remaining & self._is_destination, self._remaining
+            self.classify(pods), remaining & self._is_destination, self._remaining
         )
         if isinstance(placed, Pod):
             overlay.revert()
@@ -150,5 +151,7 @@ def immovable_nodes(cluster: ScaleDownInput, options: ScaleDownOptions, now_s: f
 
         staying = [name for _, name in by_use if simulator.evacuate(name, workload(name))]
         return {
-            name for name in staying if any(simulator.classify(pod).asks for pod in workload(name))
+            name
+            for name in staying
+            if any(each.asks for each, _ in simulator.classify(workload(name)))
         }

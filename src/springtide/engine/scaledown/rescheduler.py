@@ -4,8 +4,8 @@ Pods go by descending priority, and first try the node that they got last time. 
 take the highest-scoring node, and other pods the next feasible one in round-robin order.
 """
 
-from collections.abc import Iterable, Sequence
-from itertools import count, groupby
+from collections.abc import Iterable
+from itertools import count, groupby, repeat
 from typing import Final
 
 import msgspec
@@ -32,7 +32,8 @@ _ALLOCATION_SUFFIXES: Final = (
     "-devices-to-allocate",
 )
 
-ClassifiedPod = tuple[Pod, PodClass]
+PodRun = tuple[PodClass, list[Pod]]
+"""Consecutive pods of one class."""
 
 
 class PlacementMemory(msgspec.Struct):
@@ -70,17 +71,22 @@ class Rescheduler:
         self._placed: list[tuple[Pod, Holding]] = []
 
     def place(
-        self, pods: Sequence[ClassifiedPod], allowed: Bool, remaining: Bool
+        self, runs: Iterable[PodRun], allowed: Bool, remaining: Bool
     ) -> list[tuple[Pod, Holding]] | Pod:
         """Place all pods on the allowed rows, or return one that does not fit."""
         self._placed = []
         stranded = None
         # Round robin counts only the nodes that have not been removed.
         indices = remaining.cumsum() - 1
-        for _, peers in groupby(sorted(pods, key=_precedence), _precedence):
+        for _, peers in groupby(sorted(runs, key=_precedence), _precedence):
             rest = [
-                (pod_class, self._follow_hints(pod_class, [pod for pod, _ in run], allowed))
-                for pod_class, run in groupby(peers, lambda each: each[1])
+                (
+                    pod_class,
+                    self._follow_hints(
+                        pod_class, [pod for _, pods in same for pod in pods], allowed
+                    ),
+                )
+                for pod_class, same in groupby(peers, lambda each: each[0])
             ]
             for pod_class, replicas in rest:
                 if left := self._search(pod_class, replicas, allowed, indices):
@@ -91,15 +97,20 @@ class Rescheduler:
     def _follow_hints(self, pod_class: PodClass, pods: list[Pod], allowed: Bool) -> list[Pod]:
         """Return the pods that have no usable hint."""
         memory, rows = self._memory, self._tables.ledger.rows
+        uids = [pod.uid for pod in pods]
+        names = list(map(memory.hints.get, uids, map(memory.old_hints.get, uids, repeat(""))))
+        usable = {name: rows[name] for name in set(names) if name in rows and allowed[rows[name]]}
+        if not usable:
+            return pods
         is_local = self._is_node_local(pod_class)
         left = []
         batch: dict[int, Pod] = {}
-        for pod in pods:
-            row = rows.get(memory.hints.get(pod.uid) or memory.old_hints.get(pod.uid, ""))
+        for pod, name in zip(pods, names, strict=True):
+            row = usable.get(name)
             if row in batch:
                 self._hold_batch(pod_class, batch)
                 batch = {}
-            if row is None or not allowed[row] or self._tables.table(pod_class).code[row] != FITS:
+            if row is None or self._tables.table(pod_class).code[row] != FITS:
                 left.append(pod)
             elif is_local:
                 batch[row] = pod
@@ -161,5 +172,5 @@ class Rescheduler:
         self._memory.hints.update({pod.uid: names[row] for row, pod in batch.items()})
 
 
-def _precedence(entry: ClassifiedPod) -> int:
-    return -entry[0].spec.priority
+def _precedence(run: PodRun) -> int:
+    return -run[1][0].spec.priority
