@@ -14,7 +14,7 @@ LOOP = "is about a live autoscaler that watches nodes come and go"
 NPU = "is about placing and evicting gangs live, by topology and by where they were before"
 
 NOT_YET = {
-    **dict.fromkeys((47, 53, 55), LOOP),
+    47: LOOP,
     **dict.fromkeys((57, *range(59, 67)), NPU),
 }
 
