@@ -10,11 +10,9 @@ TESTS = Path(__file__).resolve().parents[1]
 LAST = 77
 NAMED = re.compile(r'(?:def test_fc_|"FC-)(\d{3})')
 
-LOOP = "is about a live autoscaler that watches nodes come and go"
 NPU = "is about placing and evicting gangs live, by topology and by where they were before"
 
 NOT_YET = {
-    47: LOOP,
     **dict.fromkeys((57, *range(59, 67)), NPU),
 }
 

@@ -54,7 +54,7 @@ async def test_o13_o18_o21_a_full_warm_group_needs_no_description_even_back_at_z
 
 
 @in_virtual_time
-async def test_o14_fc_047_a_slow_driver_and_restarts_cause_no_second_scale_up():
+async def test_fc_047_o14_a_slow_driver_and_restarts_cause_no_second_scale_up():
     cluster = AutoscaledCluster(a=Pool(driver_s=400), b=Pool(driver_s=400))
     # Placed in queue order, these pods would not fit on the nodes that were planned for them.
     cluster.deploy("a-small", 4, 6000)
