@@ -107,7 +107,7 @@ def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
     for seed in (1, 1, 2):
         gang(
             "simulate",
-            tide(),
+            tide("0,1,0,1,0,1,0,1"),
             "--churn=0.9",
             "--days=1",
             "--seed",
