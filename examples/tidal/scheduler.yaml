@@ -17,6 +17,7 @@ data:
     configurations:
       - name: init-params
         arguments:
+          return-hold: 0s
           super-pod-size: "8"
           reserve-nodes: "1"
           resource-level-config: '{"default": {"level1": {"label": "leaf"}, "level2": {"label": "spine"}}}'

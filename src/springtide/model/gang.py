@@ -49,6 +49,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     queue: str = ""
     created: str = ""
     phase: str = ""
+    priority_class: str = ""
 
     def __hash__(self) -> int:
         """Hash the identity, because the mappings are not hashable."""

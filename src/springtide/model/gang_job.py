@@ -32,6 +32,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     prefer_previous_node: bool = True
     previous_node_ttl_s: float = 24 * 3600
     return_wait_s: float = 0
+    return_hold_s: float = 0
     partial_gang_s: float = 60
     reservation_s: float = 300
     grace_s: int = 900

@@ -36,6 +36,7 @@ class _Members(msgspec.Struct):
     pods: list[Pod] = []
     pending: set[str] = set()
     uses_hami: bool = False
+    priority: int | None = None
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
@@ -51,6 +52,7 @@ def collect_jobs(
     pods: Iterable[Pod],
     groups: Iterable[PodGroup],
     *,
+    priorities: Mapping[str, int],
     schedulable: Container[str],
     classifier: PodClassifier,
     cache: GenerationCache[Job],
@@ -64,6 +66,7 @@ def collect_jobs(
         if (members := resolved.get(origin)) is None:
             link, group = _resolve_link(pod, known)
             members = resolved[origin] = by_name.setdefault(_name(pod, link), _Members(link, group))
+            members.priority = priorities.get(group.priority_class) if group else None
         members.pods.append(pod)
         if pod.uid in schedulable:
             members.pending.add(pod.uid)
@@ -113,6 +116,7 @@ def _build_job(key: str, members: _Members) -> Job:
     resource, _ = accelerator_request(first.spec)
     done = [task.role for task in tasks if task.pod.phase == "Succeeded"]
     ended = [task for task in tasks if task.pod.phase == "Failed" or task.pod.is_terminating]
+    priority = max(task.pod.spec.priority for task in live or tasks)
     job = Job(
         key=key,
         owner=_owner(key, first, members),
@@ -122,7 +126,7 @@ def _build_job(key: str, members: _Members) -> Job:
             for role, count in (group.task_minimums if group else ())
         ),
         queue=(group and group.queue) or first.annotations.get(QUEUE_ANNOTATION) or DEFAULT_QUEUE,
-        priority=max(task.pod.spec.priority for task in live or tasks),
+        priority=priority if members.priority is None else members.priority,
         created=(group and group.created) or min(pod.created for pod in members.pods),
         resource=resource,
         # HAMi uses some of the same resource names.

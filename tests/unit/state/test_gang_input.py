@@ -80,6 +80,25 @@ def test_node_reports_count_only_in_the_system_namespace(namespace, expected):
     assert cluster.snapshot()[0].npu_nodes["a-1"].is_unhealthy is expected
 
 
+def test_chips_do_not_count_as_healthy_when_the_only_report_is_malformed():
+    cluster, name = GangCluster("a"), "cluster-info-device-0"
+    cluster.others = {name: config_map("mindx-dl", name, {name: "{"})}
+    cluster.add_job("job")
+
+    assert "no device report" in cluster.cycle().waiting["default/job"].message
+
+
+def test_the_chips_of_a_copied_pod_are_not_given_twice():
+    cluster = GangCluster("a")
+    cluster.add_pod("copy", 1, annotations={"huawei.com/AscendReal": "Ascend910-7"})
+    cluster.cycle()
+    cluster.add_job("job", 7, 1)
+
+    cluster.cycle()
+
+    assert list(cluster.chip_users().values()) == [1] * 8
+
+
 def test_a_malformed_aggregate_falls_back_to_the_per_node_reports():
     cluster, name = GangCluster(), "cluster-info-device-0"
     cluster.add_node("a", super_pod=3)

@@ -145,6 +145,7 @@ class _Run:
     def advance(self, hour: int, demand: Sequence[Pod]) -> None:
         """Create and delete pods to match the demand, and schedule until nothing changes."""
         has_changed = self._pods.keys() != {pod.key for pod in demand}
+        has_changed |= bool(self._scheduler.history.evicted_s)  # A hold may expire.
         for cycle in range(_CYCLES_PER_HOUR_MAX * has_changed):
             self._pods = {
                 pod.key: self._pods.get(pod.key) or replace(pod, uid=f"{pod.key}/{hour}/{cycle}")

@@ -4,7 +4,7 @@ Only a bound pod commits an entry. An allocation is tentative until then, so nei
 does not fit nor a failed bind can erase the node that has the image. Entries outlive their pods.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from springtide.model.gang_job import NO_RANK, Job
 
@@ -16,6 +16,7 @@ class AffinityCache:
         self.committed: dict[str, dict[int, str]] = {}
         self.touched: dict[str, float] = {}
         self._tentative: dict[str, dict[int, str]] = {}
+        self._pending_s: dict[str, dict[int, float]] = {}
 
     def __len__(self) -> int:
         """Return the number of committed entries."""
@@ -26,6 +27,7 @@ class AffinityCache:
         self._tentative.clear()
         for owner in [each for each, seen in self.touched.items() if now_s - seen > ttl_s]:
             del self.committed[owner], self.touched[owner]
+            self._pending_s.pop(owner, None)
         for job in jobs:
             if not job.owner or not job.resource:
                 continue
@@ -37,6 +39,16 @@ class AffinityCache:
             for task in job.running:
                 nodes[task.rank] = task.pod.node_name
             nodes.pop(NO_RANK, None)
+            for task in job.pending:
+                self._pending_s.setdefault(job.owner, {})[task.rank] = now_s
+
+    def absent(self, jobs: Iterable[Job]) -> Iterator[tuple[str, float]]:
+        """Yield the node of each rank that has no pod, and when the rank was last pending."""
+        present = {(job.owner, task.rank) for job in jobs for task in job.tasks}
+        for owner, times in self._pending_s.items():
+            for rank, node in self.committed[owner].items():
+                if rank in times and (owner, rank) not in present:
+                    yield node, times[rank]
 
     def restore(self, owner: str, nodes: Mapping[int, str], *, touched_s: float) -> None:
         """Add entries from an earlier process. Entries that are already known take precedence."""

@@ -172,11 +172,12 @@ def _place_helpers(session: Session, job: Job, tasks: Sequence[Task]) -> list[Ta
 def _wait_for_previous_node(
     session: Session, job: Job, placed: Sequence[Assignment]
 ) -> Waiting | None:
-    """Delay a placement for up to `return-wait` while pods terminate on a node that it misses."""
-    if not session.config.return_wait_s:
-        return None
+    """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
     busy = {each.previous_node for each in placed if each.miss is MissReason.NODE_BUSY}
-    for other in session.jobs.values() if busy else ():
+    if busy and job.owner in session.history.evicted_s:
+        message = f"previous node {min(busy)} is busy, and return-hold has not expired"
+        return Waiting(WaitReason.RETURN_WAIT, message)
+    for other in session.jobs.values() if busy and session.config.return_wait_s else ():
         for task in other.terminating:
             if task.pod.node_name in busy and session.row_of(task) is not None:
                 since_s = session.history.return_waits.setdefault(job.key, session.now_s)

@@ -1,6 +1,6 @@
 """What the scheduler remembers between cycles. Losing it never makes a placement invalid."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -35,13 +35,15 @@ class FaultRecord(msgspec.Struct, kw_only=True):
 class History:
     """The affinity cache and, by job key, fault records and the start of waits for a node.
 
-    `seen_nodes` tells a deleted node from one that was never delivered or decoded.
+    `seen_nodes` tells a deleted node from one that was never delivered or decoded. `evicted_s` has
+    the owners that were preempted or reclaimed within `return-hold` and have not run since.
     """
 
     def __init__(self) -> None:
         self.cache = AffinityCache()
         self.faults: dict[str, FaultRecord] = {}
         self.return_waits: dict[str, float] = {}
+        self.evicted_s: dict[str, float] = {}
         self.seen_nodes: set[str] = set()
 
     def observe(self, gang_input: GangInput, now_s: float, nodes: Iterable[str] = ()) -> None:
@@ -61,6 +63,30 @@ class History:
         for key in list(self.return_waits):
             if key not in jobs or not jobs[key].pending:
                 del self.return_waits[key]
+        running = {job.owner for job in jobs.values() if job.running}
+        self.evicted_s = {
+            owner: at_s
+            for owner, at_s in self.evicted_s.items()
+            if now_s - at_s < config.return_hold_s and owner not in running
+        }
+
+    def exclude_held(self, jobs: Sequence[Job]) -> Iterator[Job]:
+        """Yield the jobs, barred from the nodes of evicted gangs that they could not preempt."""
+        holds = [
+            (job, frozenset(self.cache.preferred(job.owner).values()))
+            for job in jobs
+            if job.pending and job.owner in self.evicted_s
+        ]
+        for job in jobs:
+            held = [
+                (
+                    nodes.difference(self.cache.preferred(job.owner).values()),
+                    f"held for the evicted job {gang.key}",
+                )
+                for gang, nodes in (holds if job.pending and job.resource else ())
+                if gang.queue == job.queue and gang.priority >= job.priority
+            ]
+            yield msgspec.structs.replace(job, excluded=(*job.excluded, *held)) if held else job
 
     def preference(self, job: Job, rows: Mapping[str, int], config: GangConfig) -> Preference:
         """Return a job's previous nodes. A recovering job has them even without the cache."""

@@ -136,9 +136,11 @@ class VictimSearch:
             _RETURN_COST_FACTOR * next(iter(order)).cost.accelerators,
             sum(each.count for each in job.pending),
         )
+        # Pods that were placed in this cycle can still trade places with the pending ones.
+        unbound = (each for each in job.running if each.pod.uid in session.assignments)
         rows_held = Counter(
             victim
-            for each in job.pending
+            for each in (*job.pending, *unbound)
             for victim in self._on_row.get(rows.get(each.rank, -1), ())
             if victim in order and victim.cost.accelerators <= size_max
         )

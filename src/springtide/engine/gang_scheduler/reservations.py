@@ -25,10 +25,12 @@ class Reservations:
         self.evictions: dict[str, Eviction] = {}
         self.leaving: list[str] = []
         self.since_s: dict[str, float] = {}
+        self._broken: set[str] = set()
 
     def observe(self, session: Session) -> None:
         """Begin a cycle: find the leaving pods, and repeat evictions that had no effect yet."""
         now_s, timeout_s = session.now_s, session.config.reservation_s
+        self._cancel_needless(session)
         before, self.since_s = self.since_s, {}
         for job in session.jobs.values():
             for task in job.terminating:
@@ -50,8 +52,26 @@ class Reservations:
         self.evictions[uid] = eviction
         self.since_s.setdefault(uid, session.now_s)
         session.evictions.append(eviction)
-        if session.jobs[eviction.job].pending:
+        job = session.jobs[eviction.job]
+        if job.minimum > 1 and session.config.return_hold_s:
+            session.history.evicted_s[job.owner] = session.now_s
+        if job.pending:
             session.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
+
+    def _cancel_needless(self, session: Session) -> None:
+        """Spare the victims of a job that no longer waits, unless their gang is already broken."""
+        if not self.evictions:
+            self._broken.clear()
+            return
+        jobs = session.jobs
+        running = {task.pod.uid for job in jobs.values() for task in job.running}
+        self._broken &= {each.job for each in self.evictions.values()}
+        self._broken |= {each.job for uid, each in self.evictions.items() if uid not in running}
+        for uid, each in list(self.evictions.items()):
+            if uid in running and not (each.preemptor in jobs and jobs[each.preemptor].pending):
+                victim = jobs.get(each.job)
+                if not (victim and victim.minimum > 1 and each.job in self._broken):
+                    del self.evictions[uid]
 
     def restore(self, session: Session, jobs: Sequence[Job]) -> None:
         """Assign the reserved pods whose capacity is free, and hold it for the others."""

@@ -81,7 +81,7 @@ class Session:
     ) -> None:
         self.input = gang_input
         self.config = gang_input.config
-        self.jobs = {job.key: job for job in gang_input.jobs}
+        self.jobs = {job.key: job for job in history.exclude_held(gang_input.jobs)}
         self.ledger = ledger = tables.ledger
         self.history = history
         self.now_s = now_s
@@ -164,13 +164,21 @@ class Session:
         return frozenset(row for row, node in enumerate(self.npu) if node and node.is_subhealthy)
 
     @cached_property
-    def wanted(self) -> Bool:
-        """Return the rows to which a pending task wants to return."""
-        wanted = np.zeros(self.ledger.count, np.bool_)
+    def wanted(self) -> Float64:
+        """Return how much each row is wanted back: 1 for each pending job, plus a fraction.
+
+        The fraction is for ranks that were scaled in. Demand tends to repeat, so the rank that
+        started longest ago is expected back first.
+        """
+        wanted = np.zeros(self.ledger.count)
         for job in self.jobs.values():
             if job.pending and (rows := self.preference(job).rows):
-                wanted[[rows[task.rank] for task in job.pending if task.rank in rows]] = True
-        return wanted
+                wanted[[rows[task.rank] for task in job.pending if task.rank in rows]] += 1
+        ages_s = np.zeros(self.ledger.count)
+        for node, started_s in self.history.cache.absent(self.jobs.values()):
+            if (row := self.ledger.rows.get(node)) is not None:
+                ages_s[row] = max(ages_s[row], self.now_s - started_s)
+        return wanted + ages_s / (float(ages_s.max(initial=0)) + 1)
 
     @cached_property
     def tie_order(self) -> Rows:

@@ -58,7 +58,7 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
     - `previous`: the rows to return to; a `degraded` row is used only for lack of others
     - `origins`: the paths of previous nodes, available or not
     - `warm`: rows that have the image
-    - `wanted`: rows to which a waiting job wants to return
+    - `wanted`: by row, how much other ranks want it back; empty if none does
     """
 
     count: int
@@ -68,7 +68,7 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
     origins: Mapping[int, Path] = {}
     degraded: frozenset[int] = frozenset()
     warm: frozenset[int] = frozenset()
-    wanted: frozenset[int] = frozenset()
+    wanted: Sequence[float] = ()
 
 
 class BlockTree:
@@ -94,7 +94,8 @@ class BlockTree:
             for rank, row in demand.previous.items()
             if row in usable and self._has_capacity(demand.origins[rank])
         }
-        self._warm = demand.warm - set(self._returning.values())
+        self._claimed = set(self._returning.values())
+        self._warm = demand.warm - self._claimed
         self._assigned = dict(demand.running)
 
     def solve(self) -> list[int] | str:
@@ -187,8 +188,10 @@ class BlockTree:
         yield from self._votes(domain, (rank for rank in ranks if rank in self._returning))
         if not unplaced:
             return
-        children = sorted(domain.children, key=lambda each: _overlap(demand.wanted, each))
+        children = sorted(domain.children, key=self._contention)
         yield from zip(list(unplaced), self._with_image(children), strict=False)
+        if demand.previous:
+            yield from zip(list(unplaced), self._least_wanted(children), strict=False)
         yield from self._votes(domain, (rank for rank in ranks if rank in demand.origins))
         yield from zip(list(unplaced), level.packing(children, len(unplaced)), strict=False)
 
@@ -210,6 +213,23 @@ class BlockTree:
             best = max(saved, key=lambda each: (saved[each], -each.free))
             warm[best] -= saved[best]
             yield best
+
+    def _least_wanted(self, domains: Sequence[Domain]) -> Iterator[Domain]:
+        """Yield the domain in which a block displaces the fewest ranks, while the domains differ."""
+        costs = {each: self._contention(each) for each in domains if each.capacity}
+        while len(set(costs.values())) > 1:
+            best = min(costs, key=costs.__getitem__)
+            yield best
+            costs[best] = self._contention(best)
+            if not best.capacity:
+                del costs[best]
+
+    def _contention(self, domain: Domain) -> float:
+        """Return how much other ranks want the rows that a domain's next block would take."""
+        if not (wanted := self._demand.wanted):
+            return 0
+        costs = sorted(wanted[row] for row in domain.rows if row not in self._claimed)
+        return sum(costs[max(len(costs) - domain.free, 0) :][: domain.size])
 
     def _assign_nodes(self, domain: Domain, ranks: list[int]) -> None:
         slots = Counter(domain.rows)

@@ -147,6 +147,8 @@ class _Search:
             for index, task in self._pending.items()
             if task.rank in preference.rows
         }
+        self._wanted = session.wanted.copy()
+        self._wanted[list(self._previous.values())] -= 1
 
     def run(self) -> dict[str, int] | str:
         """Return the rows by pod uid, or the unmet constraint: '' if a pod fits no node at all."""
@@ -219,9 +221,9 @@ class _Search:
     def _ranked(self, slots: Int64) -> list[int]:
         """Return each row once per slot: healthy, with the image, and with a high score first."""
         session, avoid = self._session, self._preference.avoid
-        rows = session.tie_order[slots[session.tie_order] > 0]
+        rows = session.by_name[slots[session.by_name] > 0]
         scores = session.scores(self._job, self._tasks[max(self._pending)])
-        rows = rows[np.argsort(-scores[rows], kind="stable")]
+        rows = rows[np.lexsort((self._wanted[rows], -scores[rows]))]
         ranked: list[int] = rows.repeat(slots[rows]).tolist()
         degraded, warm = session.subhealthy, self._warm()
         if avoid or degraded or warm:
@@ -243,6 +245,7 @@ class _Search:
                 row not in warm,
                 session.free_chips(row).bit_count(),
                 row in session.subhealthy,
+                self._wanted.item(row),
             )
             for row in rows
         }
@@ -273,7 +276,7 @@ class _Search:
             origins=self._origins(arrangement, self._preference),
             degraded=session.subhealthy,
             warm=self._warm(),
-            wanted=frozenset(np.flatnonzero(session.wanted).tolist()),
+            wanted=self._wanted.tolist() if self._wanted.any() else (),
         )
         unit = "node" if self._policy.chips else "pod slot"
         return BlockTree(arrangement.levels, rows, demand, unit=unit).solve()

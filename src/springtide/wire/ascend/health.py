@@ -58,6 +58,7 @@ class HealthReports:
 
     def __init__(self, config_maps: Iterable[ConfigMap], *, uses_clusterd: bool) -> None:
         self.problems: list[InputProblem] = []
+        self._has_devices = False
         per_node: dict[str, str | bytes] = {}
         aggregated: dict[str, str | bytes] = {}
         for each in config_maps:
@@ -70,7 +71,7 @@ class HealthReports:
             for key in each.data.keys() & _PREFIX_BY_KEY.keys():
                 per_node[_PREFIX_BY_KEY[key] + node] = each.data[key]
         self._texts = per_node | aggregated if uses_clusterd else aggregated | per_node
-        self._has_devices = any(key.startswith(keys.DEVICE_INFO_PREFIX) for key in self._texts)
+        self._has_devices |= any(key.startswith(keys.DEVICE_INFO_PREFIX) for key in self._texts)
 
     def of(self, node: str) -> NodeReports:
         """Return the reports of one node."""
@@ -86,6 +87,8 @@ class HealthReports:
         try:
             return _entries(config_map.data.get(name) or "{}", f'data["{name}"]')
         except MalformedObjectError as error:
+            # Unreadable reports must not pass for a cluster without any, where all chips are healthy.
+            self._has_devices |= name.startswith(keys.CLUSTERD_DEVICE_PREFIX)
             self.problems.append(
                 InputProblem(
                     source="",

@@ -6,7 +6,8 @@ from typing import Final
 DEVICE_INFO_PREFIX: Final = "mindx-dl-deviceinfo-"
 NODE_INFO_PREFIX: Final = "mindx-dl-nodeinfo-"
 SWITCH_INFO_PREFIX: Final = "mindx-dl-switchinfo-"
-CLUSTERD_PREFIXES: Final = ("cluster-info-device", "cluster-info-node", "cluster-info-switch")
+CLUSTERD_DEVICE_PREFIX: Final = "cluster-info-device"
+CLUSTERD_PREFIXES: Final = (CLUSTERD_DEVICE_PREFIX, "cluster-info-node", "cluster-info-switch")
 VOLCANO_CONFIG_KEY: Final = "volcano-scheduler.conf"
 
 CHIP_NAME_LABEL: Final = "node.kubernetes.io/npu.chip.name"

@@ -65,6 +65,9 @@ def pod_annotations(
         written["distributed-job"] = str(job.is_distributed).lower()
     if npu is None or grant is None:
         return written
+    # A pod copied from one that ran would seem to hold its old chips, leaving the new ones free.
+    if keys.REAL_CHIPS_ANNOTATION in task.pod.annotations:
+        written[keys.REAL_CHIPS_ANNOTATION] = ""
     if assignment.block >= 0 and npu.resource != ASCEND_950:
         written |= {"super-pod-rank": str(assignment.block), "super-pod-id": str(npu.super_pod)}
     if job.resource == NPU_CORE:

@@ -58,6 +58,11 @@ class ClassAdmission:
         self._runtimes: dict[str, ResolvedRuntime] = {}
         self._admitted: dict[tuple[PodSpec, ClassNames], PodSpec] = {}
 
+    @property
+    def priorities(self) -> tuple[tuple[str, int], ...]:
+        """Return the name and value of each PriorityClass."""
+        return tuple((name, each.value) for name, each in self._priorities.items())
+
     def add_priority(self, read: schema.PriorityClass) -> bool:
         """Add a PriorityClass and return False for a duplicate."""
         is_new = read.metadata.name not in self._priorities

@@ -192,6 +192,10 @@ class ObjectCollector:
     def pod_groups(self) -> tuple[gang.PodGroup, ...]:
         return (*self._gangs.groups, *self._workload_groups)
 
+    @property
+    def priorities(self) -> tuple[tuple[str, int], ...]:
+        return self._classes.priorities
+
     def finish(self) -> None:
         """Expand workloads and apply classes, once all objects have been added."""
         self._generate_names()

@@ -40,6 +40,7 @@ class PodGroupSpec(ApiStruct, frozen=True):
     scheduling_constraints: dict[str, Any] = msgspec.field(default_factory=dict)
     parent_composite_pod_group_name: str = ""
     queue: str = ""
+    priority_class_name: str = ""
 
 
 class PodGroupStatus(ApiStruct, frozen=True):
@@ -138,6 +139,7 @@ def to_pod_group(read: PodGroup) -> gang.PodGroup:
         queue=spec.queue,
         created=read.metadata.creation_timestamp or "",
         phase=read.status.phase,
+        priority_class=spec.priority_class_name,
     )
 
 

@@ -7,6 +7,7 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from springtide.cli.main import run
+from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.topology_cluster import TopologyCluster, super_pods
 
 EXAMPLES = Path(__file__).parents[4] / "examples"
@@ -19,9 +20,9 @@ def gang(capsys, tmp_path):
     def invoke(*arguments):
         path = tmp_path / "cluster.json"
         for each in arguments:
-            if isinstance(each, TopologyCluster):
+            if isinstance(each, GangCluster):
                 path.write_text(each.dump())
-        words = [str(path if isinstance(each, TopologyCluster) else each) for each in arguments]
+        words = [str(path if isinstance(each, GangCluster) else each) for each in arguments]
         return run(["gang", *words]), *capsys.readouterr()
 
     return invoke
@@ -32,6 +33,19 @@ def tide(profile="0,2,0", size=2):
     cluster.add_job("train", size)
     annotations = {"springtide.io/daily-replicas": profile}
     cluster.add_job("serve", 2, annotations=annotations, spec={"priority": 9}, minMember=1)
+    return cluster
+
+
+def vnpu_tide():
+    """Eight chips of two vNPUs each, under the demand of the tidal example."""
+    cluster = GangCluster(resource="huawei.com/npu-core")
+    for index in range(8):
+        node = cluster.add_node(f"n{index}", labels={"servertype": "Ascend310P-8"})
+        node["metadata"]["annotations"] = {"baseDeviceInfos": json.dumps({"Ascend310P-0": {}})}
+    cluster.add_job("pretrain", 6, 4)
+    cluster.add_job("tune", 6, 4)
+    profile = {"springtide.io/daily-replicas": "1,1,4,9,14,14,8,2"}
+    cluster.add_job("chat", 14, 4, annotations=profile, spec={"priority": 9}, minMember=1)
     return cluster
 
 
@@ -83,6 +97,32 @@ def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, lea
     assert (code, err, len(report["policies"])) == (0, "", 5)
     assert report["hitRate"] > report["baselineHitRate"]
     for each in report["policies"].values():
+        assert each["preferred"]["rescheduled"] > 20
+        assert each["preferred"]["hitRate"] >= least
+
+
+@pytest.mark.parametrize(("churn", "least"), [(0, 1), (0.2, 0.8)])
+def test_vnpus_reach_the_hit_rate(gang, churn, least):
+    _, out, _ = gang("simulate", vnpu_tide(), "--churn", churn, "-o", "json")
+
+    runs = json.loads(out)["policies"]["vnpu-dynamic"]
+    assert runs["preferred"]["rescheduled"] > 20
+    assert runs["preferred"]["hitRate"] >= least
+    assert not churn or runs["baseline"]["hitRate"] < least
+
+
+@pytest.mark.parametrize(("hold", "churn", "days", "least"), [("0s", 0, 3, 0.8), ("24h", 0.2, 2, 1)])
+def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, hold, churn, days, least):
+    config = tmp_path / "scheduler.yaml"
+    text = (EXAMPLES / "tidal/scheduler.yaml").read_text()
+    config.write_text(text.replace("return-hold: 0s", f"return-hold: {hold}"))
+    files = EXAMPLES / "tidal/cluster.yaml", config, Path(__file__).with_name("staggered")
+
+    code, out, err = gang("simulate", *files, "--churn", churn, "--days", days, "-o", "json")
+
+    policies = json.loads(out)["policies"]
+    assert (code, err, len(policies)) == (0, "", 5)
+    for each in policies.values():
         assert each["preferred"]["rescheduled"] > 20
         assert each["preferred"]["hitRate"] >= least
 

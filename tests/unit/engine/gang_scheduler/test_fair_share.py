@@ -4,6 +4,7 @@ import random
 from collections import Counter
 
 import pytest
+from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
@@ -238,6 +239,70 @@ def test_another_victim_is_chosen_after_the_timeout(terminates):
 
     assert evicted(second) == ([] if terminates else ["low-1"])
     assert evicted(cluster.decide()) == ["low-0"]
+
+
+@pytest.mark.parametrize("is_broken", [False, True])
+def test_evictions_end_with_the_preemptor_unless_the_gang_is_broken(is_broken):
+    cluster = cluster_of(2)
+    cluster.add_job("low", 2)
+    cluster.cycle()
+    cluster.add_job("high", 2, spec=HIGH)
+    cluster.decide()
+    if is_broken:
+        del cluster.pods["low-0"]
+    cluster.decide()
+
+    cluster.delete_pods("high")
+
+    assert evicted(cluster.decide()) == ["low-1"] * is_broken
+
+
+@pytest.mark.parametrize(("value", "victims"), [(1000, []), (10, ["train-0"])])
+def test_the_priority_class_of_a_pod_group_protects_its_pods(value, victims):
+    cluster = cluster_of(1)
+    cluster.others["class"] = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": "training"},
+        "value": value,
+    }
+    cluster.add_job("train", priorityClassName="training")
+    cluster.cycle()
+    cluster.add_job("high", spec=HIGH)
+
+    assert evicted(cluster.cycle()) == victims
+
+
+def test_an_evicted_gang_holds_its_nodes_until_the_hold_expires():
+    cluster = cluster_of(3)
+    cluster.config = replace(cluster.config, return_hold_s=60)
+    cluster.add_job("gang", 3)
+    cluster.cycle()
+    cluster.add_job("high", spec=HIGH)
+    cluster.cycle()
+    cluster.add_job("gang", 3)
+    cluster.add_job("small")
+    cluster.add_job("urgent", spec=HIGH)
+
+    held = cluster.cycle()
+    cluster.now_s += 60
+    expired = cluster.cycle()
+
+    assert "held for the evicted job default/gang" in held.waiting["default/small"].message
+    assert {each.job for each in held.assignments} == {"default/high", "default/urgent"}
+    assert [each.job for each in expired.assignments] == ["default/small"]
+
+
+def test_a_new_job_avoids_the_node_of_a_rank_that_was_scaled_in():
+    cluster = cluster_of(3)
+    cluster.add_job("serve", 2, **ELASTIC)
+    cluster.cycle()
+    del cluster.pods["serve-1"]
+    cluster.add_job("new")
+
+    cluster.cycle()
+
+    assert cluster.nodes_of("new") == ["n02"]
 
 
 def test_r50_a_second_scheduler_starts_cold_and_evicts_no_more():
