@@ -1,0 +1,98 @@
+"""`springtide ui` in Chromium, with 40,000 devices."""
+
+import json
+import random
+import shutil
+import statistics
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from playwright.sync_api import sync_playwright
+
+from bench import clusters
+from bench.figure import Figure, cpu_s
+from springtide.cli.main import run
+
+NODES, GROUPS, SHAPES, ROUNDS = 5000, 4, 30, 5
+INTERACTIONS = {
+    "select a device": "node=gpu-l4-00002&device=3",
+    "color by cores": "color=cores",
+    "arrange by zone": "by=zone",
+    "search": "q=team-3",
+    "filter": "show=Idle",
+    "open pending pods": "view=pending",
+    "open capacity": "view=capacity",
+}
+# A task that is queued in an animation frame runs after that frame is painted.
+PAINTED = "new Promise((done) => requestAnimationFrame(() => setTimeout(done)))"
+FIRST_PAINT = f"""window.firstPaint = new Promise((done) => addEventListener("DOMContentLoaded", done))
+    .then(() => {PAINTED}).then(() => performance.now())"""
+NAVIGATE = f"""async (fragment) => {{
+    const started = performance.now();
+    location.hash = fragment;
+    await new Promise((done) => addEventListener("hashchange", done, {{ once: true }}));
+    await {PAINTED};
+    return performance.now() - started;
+}}"""
+
+
+def write_cluster(folder: Path, nodes: int) -> None:
+    """Write an unevenly loaded cluster with some unhealthy devices, cordons and pending pods."""
+    rng, shapes, items = random.Random(7), clusters.shapes(SHAPES), []
+    for row in range(nodes):
+        node = clusters.node(row, GROUPS, images=0)
+        items.append(node)
+        node["spec"]["unschedulable"] = rng.random() < 0.02
+        if rng.random() < 0.03:
+            annotations, key = node["metadata"]["annotations"], "hami.io/node-nvidia-register"
+            annotations[key] = annotations[key].replace("true", "false", 1)
+        load = rng.triangular(-2, 10, 8)
+        for card in range(8):
+            eighths = min(8, round(rng.gauss(load, 1.5)))
+            if (memory := clusters.CARDS[row % GROUPS][2] * eighths // 8) > 0:
+                placed = node["metadata"]["name"], f"GPU-{row:05d}-{card}"
+                shape = shapes[eighths] | {"gpumem": memory}
+                items.append(clusters.pod(len(items), shape, placed=placed, memory_mib=memory))
+    pending = (shapes[-1], shapes[-2] | {"gpumem": 90_000}, shapes[-3] | {"cpu": "126"})
+    items += [clusters.pod(len(items) + n, pending[n % 3], placed=None) for n in range(nodes // 5)]
+    (folder / "cluster.json").write_text(json.dumps({"kind": "List", "items": items}))
+    (folder / "groups.json").write_bytes(clusters.node_groups(GROUPS, max_size=nodes))
+
+
+def measure() -> Iterator[Figure]:
+    with tempfile.TemporaryDirectory() as folder:
+        write_cluster(Path(folder), NODES)
+        report = Path(folder, "report.html")
+        seconds = cpu_s(lambda: run(["ui", folder, "--export", str(report)]))
+        yield Figure("export", seconds, "s", f"CPU; {report.stat().st_size / 1e6:.1f} MB")
+        yield from measure_page(report)
+
+
+def measure_page(report: Path) -> Iterator[Figure]:
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        page = browser.new_page(viewport={"width": 1920, "height": 1080})
+        profiler = page.context.new_cdp_session(page)
+        profiler.send("Performance.enable", {"timeDomain": "threadTicks"})
+
+        def cpu_ms() -> float:
+            metrics = profiler.send("Performance.getMetrics")["metrics"]
+            return 1000 * next(each["value"] for each in metrics if each["name"] == "TaskDuration")
+
+        page.add_init_script(FIRST_PAINT)
+        page.goto(report.as_uri())
+        wall = page.evaluate("window.firstPaint")
+        yield Figure("first paint", wall, "ms", f"from navigation; {cpu_ms():.0f} ms CPU")
+        assert page.locator("canvas").count() == GROUPS
+        slowest = 0.0
+        for name, fragment in INTERACTIONS.items():
+            samples = []
+            for _ in range(ROUNDS):
+                page.evaluate(NAVIGATE, "view=devices")
+                before = cpu_ms()
+                samples.append((page.evaluate(NAVIGATE, fragment), cpu_ms() - before))
+            wall, cpu = map(statistics.median, zip(*samples, strict=True))
+            slowest = max(slowest, wall)
+            yield Figure(name, wall, "ms", f"median until painted; {cpu:.0f} ms CPU")
+        yield Figure("slowest interaction", slowest, "ms", "of the above")

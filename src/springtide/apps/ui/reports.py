@@ -1,0 +1,107 @@
+"""Computes what the page shows, with the functions and defaults of the other commands."""
+
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps import headroom, plan, why
+from springtide.apps.consolidate.run import run as consolidate
+from springtide.apps.groups import resolve_groups
+from springtide.apps.headroom.plain_devices import plain_devices
+from springtide.apps.headroom.query_selection import QuerySources, select_queries
+from springtide.apps.headroom.synthetic_pods import InvalidAskError
+from springtide.apps.ui.devices import list_nodes
+from springtide.apps.ui.gangs import GangTracker
+from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
+from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.pod import Pod
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.gang_input import build_gang_input
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.documents import DecodedInput
+
+WHAT_IF_PODS_MAX: Final = 10_000
+_WHAT_IF: Final = "what-if"
+
+Sections = dict[str, msgspec.Raw]
+"""Encoded reports by name. An update contains only those that changed."""
+
+
+class PageStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Where the data is from and when it was read. `stale` is why it may be out of date."""
+
+    source: str
+    read_s: float
+    is_live: bool = False
+    stale: str = ""
+
+
+def encode_sections(**reports: object) -> Sections:
+    return {name: msgspec.Raw(msgspec.json.encode(each)) for name, each in reports.items()}
+
+
+class ReportBuilder:
+    """Builds the reports for successive states of one cluster. It is not thread-safe."""
+
+    def __init__(
+        self, policies: PlacementPolicies, *, group_by_label: str, previous: DecodedInput
+    ) -> None:
+        self.policies = policies
+        self._label = group_by_label
+        self._gangs = GangTracker(previous, policies)
+        self._clock = MachineClock()
+        self._found = DecodedInput()
+
+    def build(self, found: DecodedInput) -> Sections:
+        """Return all reports, and keep the input for `what_if`."""
+        found = resolve_groups(found, label=self._label)
+        policies, clock, now_s = self.policies, self._clock, MachineWallClock().unix_s()
+        state = build_cluster_state(found, policies=policies)
+        gang_input = build_gang_input(found, state)
+        self._found = found
+        return encode_sections(
+            nodes=list(list_nodes(found, state, gang_input)),
+            why=why.run(found, why.WhyRequest(policies=policies), clock=clock),
+            plan=self._plan(found),
+            headroom=headroom.run(found, headroom.HeadroomRequest(policies=policies), clock=clock),
+            consolidation=consolidate(
+                found, ScaleDownOptions(), policies, now_s=now_s, clock=clock
+            ),
+            gangs=self._gangs.report(found, gang_input),
+        )
+
+    def what_if(self, size: str, count: int) -> plan.PlanReport:
+        """Plan with `count` more pods, sized as for `headroom --ask`. Raises `InvalidAskError`."""
+        pod = self._pod_of_size(size)
+        pods = (
+            replace(pod, namespace=_WHAT_IF, name=f"pod-{index}", uid=f"{_WHAT_IF} {index}")
+            for index in range(count)
+        )
+        return self._plan(replace(self._found, manifests=(*self._found.manifests, *pods)))
+
+    def _plan(self, found: DecodedInput) -> plan.PlanReport:
+        request = plan.PlanRequest(policies=self.policies)
+        return plan.run(found, request, clock=self._clock, rng=SeededRng(0))
+
+    def _pod_of_size(self, size: str) -> Pod:
+        state = build_cluster_state(self._found, policies=self.policies)
+        ledger = state.picture.ledger
+        # The pod may name the devices of an empty group, and has to tolerate its taints.
+        for group in state.picture.groups:
+            if isinstance(template := group.template, NodeTemplate):
+                ledger.add_node(template.node, template.inventories)
+        sources = QuerySources(
+            picture=state.picture,
+            pods=self._found.pods,
+            device_models=state.device_models,
+            plain=plain_devices(ledger, self._found.device_objects),
+        )
+        request = headroom.HeadroomRequest(asks=(size,))
+        (query,) = select_queries(request, sources, state.families, state.classifier).asks
+        if query.denied:
+            raise InvalidAskError(f"{size}: {query.denied}")
+        if query.rows is not None:
+            raise InvalidAskError(f"{size}: type= selects only HAMi devices in a plan; remove it.")
+        return query.pod

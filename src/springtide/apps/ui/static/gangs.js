@@ -1,0 +1,166 @@
+// The Gangs view: running ranks and those that `springtide gang plan` places, on the topology.
+
+import { data, sum } from "ui/data.js";
+import { h } from "ui/dom.js";
+import { groupingSelect, heatmap, legend } from "ui/heatmap.js";
+import { memoize, view } from "ui/state.js";
+import {
+  abbreviate,
+  emptyView,
+  figures,
+  link,
+  list,
+  muted,
+  nodeLink,
+  number,
+  panel,
+  search,
+  searchText,
+  swatch,
+  table,
+} from "ui/widgets.js";
+
+const LEGEND = {
+  blue: "Previous node",
+  orange: "Moved",
+  sky: "No earlier run known",
+  other: "Other pods",
+  idle: "Free",
+  unhealthy: "Unhealthy",
+};
+const MISSES = {
+  Fault: "the rank had a fault there",
+  NodeGone: "it left the cluster",
+  NodeUnavailable: "it is unavailable",
+  NodeBusy: "it is busy",
+  Topology: "it does not suit the job's topology",
+};
+
+export function gangsView() {
+  const all = collectJobs(data.gangs);
+  if (!all.length) {
+    return emptyView(
+      "The input has no gangs",
+      "Gangs are read from pods and their PodGroups, or from job manifests.",
+      "kubectl get nodes,pods,podgroups -A -o json | springtide ui",
+    );
+  }
+  const jobs = all.filter((each) => each.job.includes(searchText()));
+  const selected = jobs.find((each) => each.job === view.job) ?? jobs[0];
+  const item = (each) => {
+    const state =
+      each.reason ?? (each.pending ? "Can start" : each.running ? "Running" : "Waiting");
+    return link({ job: each.job }, [each.job, " ", h("small", null, state)], each === selected);
+  };
+  const evictions = data.gangs.plan?.evictions ?? [];
+  return h(
+    "div",
+    { class: "split reversed" },
+    h("div", { class: "side menu" }, panel("Gangs", search("Job name"), list("Jobs", jobs, item))),
+    h(
+      "div",
+      null,
+      selected
+        ? [ranksPanel(selected), topologyPanel(selected)]
+        : panel("Ranks", muted("No job matches.")),
+      evictions.length > 0 &&
+        panel(
+          "Planned evictions",
+          table("Evictions", evictions, {
+            Pod: (each) => each.pod,
+            Node: (each) => nodeLink(each.node),
+            Why: (each) => each.message,
+          }),
+        ),
+    ),
+  );
+}
+
+const collectJobs = memoize(({ running, plan }) => {
+  const planned = new Map(plan?.jobs.map((each) => [each.job, each]));
+  return Object.entries(running)
+    .map(([job, bound]) => {
+      const report = planned.get(job) ?? { job, pending: 0, ranks: [] };
+      const placed = report.ranks.map((each) => ({ ...each, isPlanned: true }));
+      const ranks = [...bound, ...placed].sort((a, b) => a.rank - b.rank);
+      return { ...report, running: bound.length, ranks };
+    })
+    .sort((a, b) => b.pending - a.pending);
+});
+
+const hasReturned = (rank) => rank.previousNode === rank.node && !rank.miss;
+
+function rankColor(rank) {
+  if (!rank.previousNode) return "sky";
+  return hasReturned(rank) ? "blue" : "orange";
+}
+
+function returnText(rank) {
+  if (!rank.previousNode) return "Not known";
+  if (hasReturned(rank)) return "Yes";
+  return `No, left ${rank.previousNode}${rank.miss ? `: ${MISSES[rank.miss]}` : ""}`;
+}
+
+function ranksPanel({ job, policy, message, running, pending, ranks }) {
+  const known = sum(ranks, (each) => each.previousNode !== "");
+  return panel(
+    "Ranks",
+    h("h3", null, job, " ", h("small", null, policy)),
+    message && h("p", { class: "callout" }, message),
+    figures({
+      Running: number(running),
+      Pending: number(pending),
+      "Can be placed": pending && number(ranks.length - running),
+      "On their previous node": known && `${sum(ranks, hasReturned)} of ${known}`,
+    }),
+    table("Ranks of the job", ranks, {
+      Rank: (each) => each.rank,
+      Pod: (each) => each.pod,
+      Node: (each) => nodeLink(each.node),
+      State: (each) => (each.isPlanned ? "Planned" : "Running"),
+      "On previous node": (each) => [swatch(rankColor(each)), returnText(each)],
+    }),
+    ranks.length > 0 &&
+      !known &&
+      muted("To see which ranks returned, pass an earlier dump with --previous."),
+  );
+}
+
+const scene = memoize((nodes, { job, ranks }) => {
+  const [namespace] = job.split("/");
+  const byNode = Map.groupBy(ranks, (each) => each.node);
+  // Without chips, the plan names only the node.
+  const holds = (rank, device) =>
+    rank.isPlanned
+      ? !rank.chips.length || rank.chips.some((chip) => chip.split("-vir")[0] === device.id)
+      : device.shares.some((share) => share.pod === `${namespace}/${rank.pod}`);
+  return {
+    nodes: nodes.filter((node) => node.devices.length || byNode.has(node.name)),
+    color: (node, device) => {
+      const rank = byNode
+        .get(node.name)
+        ?.find((each) => !device || (each.rank !== null && holds(each, device)));
+      if (rank) return rankColor(rank);
+      return device.shares.length ? "other" : "idle";
+    },
+    mark: (_, device) => device?.isUnhealthy && "unhealthy",
+    label: ({ name }) => {
+      const numbers = byNode.get(name)?.map((each) => each.rank ?? "–");
+      return [numbers && h("b", null, `Rank ${abbreviate(numbers, 4)} `), name];
+    },
+  };
+});
+
+function topologyPanel(job) {
+  const here = job.ranks.filter((each) => each.node === view.node).map((each) => each.pod);
+  const status = view.node && [
+    nodeLink(view.node),
+    `: ${abbreviate(here) || "no pods of this job"}`,
+  ];
+  return panel(
+    "Topology",
+    legend(LEGEND),
+    h("div", { class: "toolbar" }, groupingSelect(), h("span", { role: "status" }, status)),
+    heatmap(scene(data.nodes, job)),
+  );
+}

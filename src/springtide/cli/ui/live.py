@@ -1,0 +1,75 @@
+"""Connects `springtide ui` to a live cluster."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.ui.feed import ReportFeed
+from springtide.apps.ui.reports import PageStatus, ReportBuilder
+from springtide.cli import cluster_input
+from springtide.cli.options import ClusterOptions
+from springtide.cli.output.progress import open_reporter
+from springtide.cli.serving import run_server
+from springtide.edge import kube
+from springtide.edge.json_log import Log
+from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
+from springtide.state.informers import ClusterInformers, watched_resources
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.api_resources import ApiResource, planning_resources
+from springtide.wire.k8s.pool_kinds import POOL_KINDS
+
+_WORKLOADS_NOTE: Final = (
+    "The live view omits workloads that have no pods yet, such as suspended Jobs; "
+    "--export and 'springtide plan' include them."
+)
+
+
+def serve_cluster(
+    cluster: ClusterOptions,
+    files: DecodedInput,
+    builder: ReportBuilder,
+    serve: Callable[[ReportFeed], Awaitable[None]],
+) -> None:
+    """Keep a feed current until `serve` returns."""
+    # Informers retry forever, so one list first reports bad credentials and finds forbidden kinds.
+    with open_reporter(0) as reporter:
+        probe = replace(cluster_input.read(cluster, _resources(), onlooker=reporter), sources=())
+    readable = [each for each in _resources() if each not in (*probe.denied, *probe.unserved)]
+    files = replace(files, notes=(*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE))
+    status = PageStatus(source=probe.name, read_s=MachineWallClock().unix_s(), is_live=True)
+    timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
+    access = kube.ConnectionOptions(
+        kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
+    )
+
+    async def main(log: Log) -> None:
+        async with await kube.connect(access) as connection:
+            informers = ClusterInformers(
+                kube.KubeCluster(connection, waiting=timing),
+                files,
+                log=log,
+                policies=builder.policies,
+                resources=readable,
+                with_preferences=True,
+            )
+            feed = ReportFeed(builder, status, {})
+            async with asyncio.TaskGroup() as group:
+                work = informers.run(), feed.watch(informers, files, log)
+                tasks = [group.create_task(each) for each in work]
+                await serve(feed)
+                for task in tasks:
+                    task.cancel()
+
+    run_server(main)
+
+
+def _resources() -> list[ApiResource]:
+    """Return what informers watch by default, and what node group discovery reads."""
+    watched = watched_resources()
+    return [
+        each
+        for each in planning_resources()
+        if each in watched or (each.group, each.kind) in POOL_KINDS or each.kind == "ConfigMap"
+    ]

@@ -1,0 +1,91 @@
+"""Runs `springtide ui`: exports the page, or serves it until interrupted."""
+
+import secrets
+from functools import partial
+from pathlib import Path
+
+import click
+import msgspec
+
+from springtide.apps.ui.feed import ReportFeed
+from springtide.apps.ui.page import render_page
+from springtide.apps.ui.reports import PageStatus, ReportBuilder, Sections, encode_sections
+from springtide.apps.ui.server import LOOPBACK, serve
+from springtide.cli.input import read_input
+from springtide.cli.options import ClusterOptions
+from springtide.cli.output.progress import open_reporter
+from springtide.cli.output.stderr import write_error
+from springtide.cli.serving import run_server
+from springtide.edge.files import write
+from springtide.edge.machine import MachineClock, MachineWallClock
+from springtide.edge.serving import Listener, open_listener
+from springtide.model.device_model import DeviceModelOption
+from springtide.runtime.service import shutdown_event
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.documents import DecodedInput
+
+
+class UiFlags(msgspec.Struct, frozen=True, kw_only=True):
+    port: int
+    export: str | None
+    previous: tuple[str, ...]
+    group_by_label: str
+    node_policy: str
+    device_policy: str
+    strict_hami: bool
+    device_model: DeviceModelOption
+
+
+def execute(paths: tuple[str, ...], cluster: ClusterOptions | None, flags: UiFlags) -> None:
+    """Export or serve the page."""
+    builder = ReportBuilder(
+        PlacementPolicies(
+            node=flags.node_policy,
+            device=flags.device_policy,
+            is_strict=flags.strict_hami,
+            device_model=flags.device_model,
+        ),
+        group_by_label=flags.group_by_label,
+        previous=_read(flags.previous),
+    )
+    status = PageStatus(source=_source(paths, cluster), read_s=MachineWallClock().unix_s())
+    if flags.export is not None:
+        sections = _build(builder, _read(paths, cluster)) | encode_sections(status=status)
+        write(flags.export, render_page(sections).encode())
+        return
+    listener = open_listener(f"{LOOPBACK}:{flags.port}")
+    with listener.socket:
+        if cluster is None:
+            feed = ReportFeed(builder, status, _build(builder, _read(paths)))
+            run_server(lambda _: _serve(listener, feed))
+        else:
+            from springtide.cli.ui import live  # noqa: PLC0415 - the Kubernetes client is slow to load
+
+            live.serve_cluster(cluster, _read(paths), builder, partial(_serve, listener))
+
+
+def _read(paths: tuple[str, ...], cluster: ClusterOptions | None = None) -> DecodedInput:
+    with open_reporter(0) as reporter:
+        return read_input(
+            paths, cluster, clock=MachineClock(), onlooker=reporter, with_preferences=True
+        )
+
+
+def _build(builder: ReportBuilder, found: DecodedInput) -> Sections:
+    with open_reporter(0) as reporter:
+        reporter.progress.begin("Computing the reports")
+        return builder.build(found)
+
+
+def _source(paths: tuple[str, ...], cluster: ClusterOptions | None) -> str:
+    if cluster is not None:
+        return cluster.context or "current context"
+    names = ("standard input" if each == "-" else Path(each).absolute().name for each in paths)
+    return click.format_filename(", ".join(names))
+
+
+async def _serve(listener: Listener, feed: ReportFeed) -> None:
+    token, stop = secrets.token_urlsafe(), shutdown_event()
+    write_error("Open this URL in a browser. Press Ctrl+C to stop.")
+    click.echo(f"http://{LOOPBACK}:{listener.port}/?token={token}")
+    await serve(feed, listener, token, stop)
