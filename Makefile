@@ -96,9 +96,12 @@ golden: setup ## Regenerate the golden files; review the diff before committing
 .PHONY: schema
 schema: setup ## Regenerate the JSON Schemas and OpenAPI documents in docs/schema
 	$(BIN)/python tools/schema.py plan > docs/schema/plan.v1alpha1.json
+	$(BIN)/python tools/schema.py consolidate > docs/schema/consolidate.v1alpha1.json
 	$(BIN)/python tools/schema.py why > docs/schema/why.v1alpha1.json
 	$(BIN)/python tools/schema.py headroom > docs/schema/headroom.v1alpha1.json
 	$(BIN)/python tools/schema.py bench > docs/schema/bench.v1alpha1.json
+	$(BIN)/python tools/schema.py gang-plan > docs/schema/gang-plan.v1alpha1.json
+	$(BIN)/python tools/schema.py gang-simulate > docs/schema/gang-simulate.v1alpha1.json
 	$(BIN)/python tools/schema.py replay > docs/schema/replay.v1alpha1.json
 	$(BIN)/python tools/schema.py profile > docs/schema/profile.v1alpha1.json
 	$(BIN)/python tools/schema.py extender > docs/schema/extender.openapi.json
@@ -125,8 +128,18 @@ kubectl: setup ## Download kubectl for the plugin tests into the user's cache
 controlplane: setup ## Build the test control plane into the user's cache (needs Go)
 	@$(BIN)/python tools/controlplane/build.py
 
+.PHONY: addons
+addons: controlplane ## Build kwok, Karpenter and Cluster API into the user's cache (needs Go)
+	@$(BIN)/python -m tools.addons.build
+
+.PHONY: sandbox
+sandbox: controlplane ## Run a local cluster with simulated GPU nodes, the extender and the autoscaler (needs Go)
+	@$(BIN)/python -m tools.addons.build kwok
+	@command -v kubectl >/dev/null || $(BIN)/python tools/kubectl.py
+	@$(BIN)/python -m tools.sandbox $(ARGS)
+
 .PHONY: e2e
-e2e: controlplane kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
+e2e: controlplane addons kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
 	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
 
 $(CACHE)/kubernetes-%/bin/kube-apiserver:
@@ -142,7 +155,7 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane kubectl ## Run the long tests: memory growth, mixed versions, long simulations
+soak: controlplane addons kubectl ## Run the long tests: memory growth, mixed versions, long simulations
 	$(PYTEST) -m soak $(ARGS)
 
 .PHONY: lock

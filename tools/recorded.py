@@ -1,6 +1,6 @@
 """Replay recordings of upstream programs through the production code.
 
-    tools/recorded.py {kube,hami,hami-live,autoscaler} PATH... [--topic T] [--show N] [--strict]
+    tools/recorded.py {kube,hami,hami-live,autoscaler,npu} PATH... [--topic T] [--show N] [--strict]
 
 PATH is a recording (`*.jsonl.gz`) or a directory of them. Differences are printed with their
 scenario ID; `--strict` reproduces HAMi's placement quirks. The last line is `N passed, N failed, N
@@ -21,6 +21,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from tools.replay import (
     autoscaler,
+    autoscaler_cluster_state,
+    autoscaler_scale_down,
     autoscaler_scale_up,
     base,
     configurations,
@@ -28,6 +30,7 @@ from tools.replay import (
     hami_live,
     kube,
     kube_attempt,
+    npu,
 )
 
 Case = dict[str, Any]
@@ -124,11 +127,17 @@ def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
     if reason:
         return skipped(reason)
     differences = replay(case)
-    if differences and case["kind"] == "scale-up":
-        listed = autoscaler_scale_up.listed_difference(case)
+    if differences and case["kind"] in LISTED_DIFFERENCES:
+        listed = LISTED_DIFFERENCES[case["kind"]](case)
         if listed is not None:
             return skipped(listed)
     return compared(differences)
+
+
+def replay_npu(case: Case, _path: Path) -> CaseResult:
+    """Replay one scenario of the Ascend plugin's recordings."""
+    differences, reason = npu.replay(case)
+    return skipped(reason) if reason and not differences else compared(differences)
 
 
 @cache
@@ -145,13 +154,20 @@ PLAIN: dict[str, Callable[[Case], list[str]]] = {
 }
 AUTOSCALER: Mapping[str, Callable[[Case], list[str]]] = {
     **autoscaler.REPLAYS,
+    "cluster-state": autoscaler_cluster_state.replay_cluster_state,
+    "scale-down": autoscaler_scale_down.replay_scale_down,
     "scale-up": autoscaler_scale_up.replay_scale_up,
+}
+LISTED_DIFFERENCES = {
+    "scale-down": autoscaler_scale_down.listed_difference,
+    "scale-up": autoscaler_scale_up.listed_difference,
 }
 REPLAYS: dict[str, Replay] = {
     "kube": replay_kube,
     "hami": replay_hami,
     "hami-live": replay_hami_live,
     "autoscaler": replay_autoscaler,
+    "npu": replay_npu,
 }
 
 

@@ -70,7 +70,7 @@ def assemble(
                 pod,
                 row,
                 shares=shares_of(ledger, pod, row, families, problems),
-                presence=_presence(pod, read_keys, with_preferences=with_preferences),
+                presence=presence_of(pod, read_keys, with_preferences=with_preferences),
                 charges=charges_of(pod, families, quotas=ledger.quotas),
             )
             for pod, place in placed
@@ -120,7 +120,7 @@ def assemble(
     )
 
 
-def _presence(
+def presence_of(
     pod: Pod, keys: frozenset[str] | None, *, with_preferences: bool
 ) -> IndexedPod | None:
     if with_preferences:
@@ -165,9 +165,9 @@ def queue_order(pods: Iterable[Pod], new: Sequence[Pod]) -> list[Pod]:
     sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new}
 
     def key(pod: Pod) -> tuple[object, ...]:
-        age = pod.uid in sizes, not pod.created, pod.created, sizes.get(pod.uid, 0)
+        size, created, name = sizes.get(pod.uid, 0), pod.created, pod.name
         # worker-2 comes before worker-10.
-        name = pod.name.rstrip("0123456789"), len(pod.name), pod.name
-        return -pod.spec.priority, *age, pod.namespace, *name
+        stem, rank = name.rstrip("0123456789"), -pod.spec.priority
+        return rank, size > 0, not created, created, size, pod.namespace, stem, len(name), name
 
     return sorted(pods, key=key)

@@ -26,6 +26,8 @@ KINDS: Mapping[GroupResource, str] = {
     ("apps", "statefulsets"): "StatefulSet",
     ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
     ("coordination.k8s.io", "leases"): "Lease",
+    ("scheduling.volcano.sh", "podgroups"): "PodGroup",
+    ("scheduling.volcano.sh", "queues"): "Queue",
     ("springtide.io", "deviceprofiles"): "DeviceProfile",
 }
 
@@ -67,7 +69,7 @@ class ObjectStore:
 
     def listed(self, place: GroupResource) -> list[Object]:
         """Return the objects of a kind, by namespace and name."""
-        return [each for _, each in sorted(self.objects[place].items())]
+        return [each for _, each in sorted(self.objects.get(place, {}).items())]
 
     def read(self, place: GroupResource, namespace: str, name: str) -> Object:
         found = self.objects[place].get((namespace, name))
@@ -120,7 +122,10 @@ class ObjectStore:
         self._match(place, before, binding["metadata"])
         if node := before.get("spec", {}).get("nodeName"):
             raise ApiStatusError(409, "Conflict", f"pod {name} is already assigned to node {node}")
-        self._put(place, before, _merged(before, {"spec": {"nodeName": binding["target"]["name"]}}))
+        patch = {"spec": {"nodeName": binding["target"]["name"]}}
+        if annotations := binding["metadata"].get("annotations"):
+            patch["metadata"] = {"annotations": annotations}
+        self._put(place, before, _merged(before, patch))
 
     def evict(self, namespace: str, name: str, conditions: Mapping[str, str]) -> None:
         """Evict a pod unless it is in `protected`."""
@@ -178,11 +183,13 @@ class ObjectStore:
 
 
 def matches(labels: str, fields: str, each: Object | None) -> bool:
-    """Return whether selectors of the form `a=b,c!=d` choose an object; only fields have `!=`."""
+    """Return whether selectors of the form `a=b,c!=d,e` choose an object; only fields have `!=`."""
     if each is None:
         return False
     said = each["metadata"].get("labels", {})
-    return all(said.get(key) == value for key, value in _pairs(labels)) and all(
+    return all(
+        said.get(key) == value if value else key in said for key, value in _pairs(labels)
+    ) and all(
         ((_field(each, key.removesuffix("!")) or "") == value) != key.endswith("!")
         for key, value in _pairs(fields)
     )

@@ -22,13 +22,15 @@ from springtide.engine.scaleup.apply import (
     AppliedScaleUp,
     ApplyContext,
     apply_decision,
+    apply_layout,
     apply_min_sizes,
 )
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
 from springtide.engine.scaleup.decision import GroupScaleUp, decide
 from springtide.engine.scaleup.estimator import NewNode, estimate
-from springtide.engine.scaleup.expander import Expander
+from springtide.engine.scaleup.expander import Expander, ExpansionOption, OptionVerdict
 from springtide.engine.scaleup.group_evaluation import ROUNDS_MAX, GroupEvaluator
+from springtide.engine.scaleup.inputs import ScaleUpInput
 from springtide.engine.scaleup.limits import EstimationLimiter
 from springtide.engine.scaleup.min_size import enforce_min_sizes, extend_to_min_size
 from springtide.engine.scaleup.plan_state import PlanState
@@ -58,12 +60,26 @@ def plan(situation: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
         return planner.run()
 
 
+class _FewestLeft:
+    """Orders upcoming nodes, so that flexible pods do not displace those that need one group."""
+
+    name = "upcoming"
+
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        fewest = min(len(each.estimate.left) for each in options)
+        return [
+            OptionVerdict(each, len(each.estimate.left) == fewest, "already requested")
+            for each in options
+        ]
+
+
 class _Planner:
     """Working state of one plan."""
 
     def __init__(self, situation: PlanInput, chain: Sequence[Expander]) -> None:
         self.situation = situation
         self.chain = chain
+        self.settled = situation.settled
         self.tables = situation.tables
         self.progress = situation.progress
         self.overlay = Overlay(self.tables.ledger)
@@ -71,8 +87,11 @@ class _Planner:
         self.course = PlanState(
             self.overlay,
             build_tracker(self.tables.ledger, (*situation.bounds.quotas, *shared)),
-            {item.group.name: item.size for item in situation.groups},
+            {item.group.name: item.size - item.upcoming for item in situation.groups},
         )
+        for item in situation.groups:
+            if item.absent and isinstance(item.template, NodeTemplate):
+                self.course.tracker.consume(item.template, item.absent)
         self.objected: GroupRejections | None = None
         self.short: tuple[tuple[str, Rejection], ...] = ()
         self.asking = GroupEvaluator(situation, self.overlay, self.course)
@@ -80,6 +99,8 @@ class _Planner:
 
     def run(self) -> ScaleUpPlan:
         """Fill existing nodes, scale up in rounds, and explain the remaining pods."""
+        assigned = self._apply_layout()
+        self.settled = self.settled.union(assigned)
         allocation = allocate_gangs(self.situation.pending, self.situation.gangs, self)
         if self.situation.manner.raises_to_minimum:
             allocation = self._raise(allocation)
@@ -97,11 +118,12 @@ class _Planner:
             stuck=tuple(self.asking.stuck(batch, limits) for batch in remaining),
             objections=self.objected or (),
             sizes=tuple(
-                (item.group.name, item.size, self.course.sizes[item.group.name])
+                (item.group.name, item.size, max(item.size, self.course.sizes[item.group.name]))
                 for item in self.situation.groups
             ),
             short=self.short,
             gangs=gangs,
+            assigned=assigned,
         )
 
     # PlacementTarget interface
@@ -119,15 +141,15 @@ class _Planner:
         """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
         classifier = self.situation.classifier
         self.asking.forget()
+        if self.settled:
+            pods = [pod for pod in pods if pod.uid not in self.settled]
         left = self._fill(pods, domain)
         if domain is not None and not domain.groups:
             return left
-        self.asking.ask(left)
+        batches = batch_pods(left, classifier)
+        self.asking.ask(each.first for each in batches)
         if self.objected is None:
-            evaluated = [
-                (each, self.asking.answers(each.pod_class, {}))
-                for each in batch_pods(left, classifier)
-            ]
+            evaluated = [(each, self.asking.answers(each.pod_class, {})) for each in batches]
             self.objected = count_rejections(evaluated)
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
@@ -138,7 +160,7 @@ class _Planner:
                 left = self._fill(left, domain)
             if round_number and (self.is_moving or self.asking.is_counted):
                 self.asking.ask(left)
-            done = self._grow(batch_pods(left, classifier), domain)
+            done = self._grow(batch_pods(left, classifier) if round_number else batches, domain)
             if done is None:
                 return left
             left = tuple(pod for pod in left if pod.uid not in done)
@@ -159,15 +181,36 @@ class _Planner:
 
     # Scale-up
 
+    def _apply_layout(self) -> dict[str, tuple[int, ...]]:
+        """Add the nodes of the layout, and return the devices of the pods that really fit them."""
+        assigned: dict[str, tuple[int, ...]] = {}
+        for group, nodes in self.situation.layout.items():
+            self.asking.ask(())
+            size = self.course.sizes[group]
+            scale_up = GroupScaleUp(name=group, size_before=size, size_after=size + len(nodes))
+            placed = apply_layout(scale_up, nodes, self._picture())
+            self._record(scale_up, tuple(placed), why="part of the cheapest mix")
+            for name, pods in placed.items():
+                self.course.place((each.pod, name) for each in pods)
+                assigned |= {each.pod.uid: each.devices for each in pods}
+        return assigned
+
     def _grow(
         self, remaining: Sequence[PodBatch], domain: TopologyDomain | None
     ) -> set[str] | None:
         """Apply the best scale-up and return the UIDs it places, or None if none helps."""
-        inputs = self.asking.scene(remaining)
+        upcoming = self.asking.upcoming_input(remaining)
+        if upcoming.candidates and (done := self._apply_best(upcoming, (_FewestLeft(),), domain)):
+            return done
+        return self._apply_best(self.asking.scene(remaining), self.chain, domain)
+
+    def _apply_best(
+        self, inputs: ScaleUpInput, chain: Sequence[Expander], domain: TopologyDomain | None
+    ) -> set[str] | None:
         if domain is not None:
             inside = [each for each in inputs.candidates if each.group.name in domain.groups]
             inputs = replace(inputs, candidates=inside)
-        decision = decide(inputs, self.chain)
+        decision = decide(inputs, chain)
         choice = decision.choice
         if choice is None or choice.option is None or not decision.growths:
             self.course.rejected = {
@@ -179,11 +222,11 @@ class _Planner:
         growths = sorted(
             extend_to_min_size(decision.growths, inputs), key=lambda scale_up: scale_up.name != best
         )
-        waiting = [pod for batch in remaining for pod in batch.pods]
+        waiting = [pod for batch in inputs.waiting for pod in batch.pods]
         together = self.is_moving and len(growths) > 1
         self.overlay.fork()
         applied = apply_decision(growths, decision, waiting, self._picture(), together=together)
-        if not applied.pods:
+        if not applied.moved and not any(applied.placed.values()):
             self.overlay.revert()
             self.course.rejected = {option.group.name: SHUT_OUT for option in decision.options}
             return None
@@ -243,7 +286,8 @@ class _Planner:
     ) -> None:
         item = self._item(scale_up.name)
         assert isinstance(item.template, NodeTemplate)
-        self.course.tracker.consume(item.template, scale_up.count)
+        added = scale_up.size_after - max(item.size, scale_up.size_before)
+        self.course.tracker.consume(item.template, max(0, added))
         step = PlanStep(
             group=item.group,
             size_before=scale_up.size_before,

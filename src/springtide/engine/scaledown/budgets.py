@@ -1,0 +1,41 @@
+"""Limits how many nodes are deleted and drained at once."""
+
+from collections import defaultdict
+from collections.abc import Container, Sequence
+
+from springtide.engine.scaledown.inputs import ScaleDownOptions
+from springtide.engine.scaledown.results import NodeRemoval
+
+
+def within_budgets(
+    removals: Sequence[NodeRemoval],
+    in_progress: Sequence[NodeRemoval],
+    atomic_groups: Container[str],
+    options: ScaleDownOptions,
+) -> list[NodeRemoval]:
+    """Return the removals that may start: whole atomic groups, then empty nodes, then drains.
+
+    The first atomic group may exceed the budgets, or a large one could never be removed.
+    """
+    total = options.parallelism_max - len(in_progress)
+    drains = options.drain_parallelism_max - _drain_count(in_progress)
+    atomic, single = defaultdict(list), []
+    for each in sorted(removals, key=lambda each: bool(each.pods)):
+        if each.group in atomic_groups:
+            atomic[each.group].append(each)
+        else:
+            single.append([each])
+    chosen: list[NodeRemoval] = []
+    for batch in (*atomic.values(), *single):
+        needed = _drain_count(batch)
+        has_budget = total > 0 and (drains > 0 or not needed)
+        fits = len(batch) <= total and needed <= max(drains, 0)
+        if fits or (has_budget and not chosen):
+            chosen += batch
+            total -= len(batch)
+            drains -= needed
+    return chosen
+
+
+def _drain_count(removals: Sequence[NodeRemoval]) -> int:
+    return sum(bool(each.pods) for each in removals)

@@ -1,0 +1,165 @@
+"""Finds destinations for the pods of a node that is being removed.
+
+Pods go by descending priority, and first try the node that they got last time. Otherwise device pods
+take the highest-scoring node, and other pods the next feasible one in round-robin order.
+"""
+
+from collections.abc import Iterable, Sequence
+from itertools import count, groupby
+from typing import Final
+
+import msgspec
+import numpy as np
+from msgspec.structs import replace
+
+from springtide.base import annotations
+from springtide.engine.placement.best_fit import by_score
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.table import FITS
+from springtide.engine.placement.tables import ClassTables
+from springtide.model.columns import Bool, Int64
+from springtide.model.ledger import Holding
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+
+_ALLOCATION_SUFFIXES: Final = (
+    annotations.NODE,
+    annotations.RESERVED_AT,
+    annotations.BIND_PHASE,
+    annotations.BIND_TIME,
+    "-devices-allocated",
+    "-devices-to-allocate",
+)
+
+ClassifiedPod = tuple[Pod, PodClass]
+
+
+class PlacementMemory(msgspec.Struct):
+    """Outlives a simulation: the index of the last match, and two generations of node names by pod UID."""
+
+    last_index: int = 0
+    hints: dict[str, str] = {}
+    old_hints: dict[str, str] = {}
+
+    def age(self) -> None:
+        """Drop the hints that were not used since the previous call."""
+        self.hints, self.old_hints = {}, self.hints
+
+
+def as_pending(pod: Pod) -> Pod:
+    """Return the pod as its controller would recreate it: without a node or allocated devices."""
+    kept = pod.annotations and {
+        key: value
+        for key, value in pod.annotations.items()
+        if not key.endswith(_ALLOCATION_SUFFIXES)
+    }
+    return replace(
+        pod, node_name="", nominated_node="", annotations=kept, made_claims=(), is_init_done=False
+    )
+
+
+class Rescheduler:
+    """Places pods in an overlay. Their holdings get fresh UIDs, so the old ones may remain."""
+
+    def __init__(self, tables: ClassTables, overlay: Overlay, memory: PlacementMemory) -> None:
+        self._tables = tables
+        self._overlay = overlay
+        self._memory = memory
+        self._uids = map("moved-{}".format, count())
+        self._placed: list[tuple[Pod, Holding]] = []
+
+    def place(
+        self, pods: Sequence[ClassifiedPod], allowed: Bool, remaining: Bool
+    ) -> list[tuple[Pod, Holding]] | Pod:
+        """Place all pods on the allowed rows, or return one that does not fit."""
+        self._placed = []
+        stranded = None
+        # Round robin counts only the nodes that have not been removed.
+        indices = remaining.cumsum() - 1
+        for _, peers in groupby(sorted(pods, key=_precedence), _precedence):
+            rest = [
+                (pod_class, self._follow_hints(pod_class, [pod for pod, _ in run], allowed))
+                for pod_class, run in groupby(peers, lambda each: each[1])
+            ]
+            for pod_class, replicas in rest:
+                if left := self._search(pod_class, replicas, allowed, indices):
+                    stranded = stranded or left[0]
+                    break
+        return stranded or self._placed
+
+    def _follow_hints(self, pod_class: PodClass, pods: list[Pod], allowed: Bool) -> list[Pod]:
+        """Return the pods that have no usable hint."""
+        memory, rows = self._memory, self._tables.ledger.rows
+        is_local = self._is_node_local(pod_class)
+        left = []
+        batch: dict[int, Pod] = {}
+        for pod in pods:
+            row = rows.get(memory.hints.get(pod.uid) or memory.old_hints.get(pod.uid, ""))
+            if row in batch:
+                self._hold_batch(pod_class, batch)
+                batch = {}
+            if row is None or not allowed[row] or self._tables.table(pod_class).code[row] != FITS:
+                left.append(pod)
+            elif is_local:
+                batch[row] = pod
+            elif not self._first_fit(pod, pod_class, [row]):
+                left.append(pod)
+        self._hold_batch(pod_class, batch)
+        return left
+
+    def _search(
+        self, pod_class: PodClass, pods: list[Pod], allowed: Bool, indices: Int64
+    ) -> list[Pod]:
+        """Return the pods that do not fit."""
+        tables, memory = self._tables, self._memory
+        while pods:
+            rows = tables.candidates(pod_class)
+            rows = rows[allowed[rows]]
+            cut = indices[rows].searchsorted((memory.last_index + 1) % (indices[-1] + 1))
+            rows = np.concatenate((rows[cut:], rows[:cut]))
+            if len(rows) and self._is_node_local(pod_class):
+                batch = dict(zip(rows[: len(pods)].tolist(), pods, strict=False))
+                self._hold_batch(pod_class, batch)
+                pods = pods[len(batch) :]
+            elif self._first_fit(
+                pods[0], pod_class, by_score(rows, tables.table(pod_class).rank[rows])
+            ):
+                pods = pods[1:]
+            else:
+                break
+            memory.last_index = int(indices[self._placed[-1][1].row])
+        return pods
+
+    def _is_node_local(self, pod_class: PodClass) -> bool:
+        """Return whether the table is exact, and a placement changes no other row of it."""
+        return not (
+            pod_class.asks
+            or pod_class.claims
+            or pod_class.framework.reads_others
+            or self._tables.claims_devices(pod_class)
+        )
+
+    def _first_fit(self, pod: Pod, pod_class: PodClass, rows: Iterable[int]) -> bool:
+        placement = self._tables.first_fit(pod_class, rows)
+        if placement is None:
+            return False
+        holding = holding_of(next(self._uids), pod_class, placement)
+        self._overlay.hold(holding)
+        self._placed.append((pod, holding))
+        self._memory.hints[pod.uid] = self._tables.ledger.names[holding.row]
+        return True
+
+    def _hold_batch(self, pod_class: PodClass, batch: dict[int, Pod]) -> None:
+        """Place one pod on each of these rows."""
+        if not batch:
+            return
+        model, names = holding_of("", pod_class, Placement(row=0)), self._tables.ledger.names
+        holdings = [replace(model, uid=next(self._uids), row=row) for row in batch]
+        self._overlay.hold_all(holdings)
+        self._placed += zip(batch.values(), holdings, strict=True)
+        self._memory.hints.update({pod.uid: names[row] for row, pod in batch.items()})
+
+
+def _precedence(entry: ClassifiedPod) -> int:
+    return -entry[0].spec.priority
