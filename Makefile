@@ -120,6 +120,13 @@ pages: setup ## Regenerate the index, the CLI, configuration and metrics referen
 docs: setup ## Build the documentation site into build/site; fails on broken links
 	$(BIN)/zensical build --clean --strict
 
+.PHONY: ui
+ui: ## Refresh the UI's copy of Preact, and format and lint its scripts (needs Node)
+	npm ci --silent --no-audit --ignore-scripts
+	{ echo '/* Preact, copied by `make ui`.'; cat node_modules/preact/LICENSE; echo '*/'; \
+		grep -v sourceMappingURL node_modules/preact/dist/preact.mjs; } > src/springtide/apps/ui/static/preact.mjs
+	npx biome check --write
+
 .PHONY: kubectl
 kubectl: setup ## Download kubectl for the plugin tests into the user's cache
 	@$(BIN)/python tools/kubectl.py

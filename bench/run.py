@@ -50,6 +50,7 @@ from bench import (  # noqa: E402
     scores,
     simulation,
     simulation_calls,
+    ui,
     yaml_dump,
 )
 from bench.figure import Figure  # noqa: E402
@@ -91,6 +92,7 @@ BENCHES: dict[str, Callable[[], Iterator[Figure]]] = {
     "churn": churn.measure,
     "openb": openb.measure,
     "recordings": recordings.measure,
+    "ui": ui.measure,
     "command": command.measure,
     "end_to_end": end_to_end.measure,
 }

@@ -23,6 +23,7 @@ INTERACTIONS = {
     "filter": "show=Idle",
     "open pending pods": "view=pending",
     "open capacity": "view=capacity",
+    "open gangs": "view=gangs",
 }
 # A task that is queued in an animation frame runs after that frame is painted.
 PAINTED = "new Promise((done) => requestAnimationFrame(() => setTimeout(done)))"
@@ -52,12 +53,23 @@ def write_cluster(folder: Path, nodes: int) -> None:
             eighths = min(8, round(rng.gauss(load, 1.5)))
             if (memory := clusters.CARDS[row % GROUPS][2] * eighths // 8) > 0:
                 placed = node["metadata"]["name"], f"GPU-{row:05d}-{card}"
-                shape = shapes[eighths] | {"gpumem": memory}
-                items.append(clusters.pod(len(items), shape, placed=placed, memory_mib=memory))
+                shape = shapes[eighths] | {"gpumem": memory, "gpucores": eighths * 5}
+                items.append(running_pod(len(items), shape, placed, in_gang=row < nodes // 10))
+    group = {"metadata": {"name": "train", "namespace": "team-1"}, "spec": {"minMember": 2}}
+    items.append({"apiVersion": "scheduling.volcano.sh/v1beta1", "kind": "PodGroup", **group})
     pending = (shapes[-1], shapes[-2] | {"gpumem": 90_000}, shapes[-3] | {"cpu": "126"})
     items += [clusters.pod(len(items) + n, pending[n % 3], placed=None) for n in range(nodes // 5)]
     (folder / "cluster.json").write_text(json.dumps({"kind": "List", "items": items}))
     (folder / "groups.json").write_bytes(clusters.node_groups(GROUPS, max_size=nodes))
+
+
+def running_pod(index: int, shape: dict, placed: tuple[str, str], *, in_gang: bool) -> dict:
+    pod = clusters.pod(index, shape, placed=placed, memory_mib=shape["gpumem"])
+    annotations, key = pod["metadata"]["annotations"], "hami.io/vgpu-devices-allocated"
+    annotations[key] = annotations[key].replace(",0:", f",{shape['gpucores']}:")
+    if in_gang and pod["metadata"]["namespace"] == "team-1":
+        annotations["scheduling.k8s.io/group-name"] = "train"
+    return pod
 
 
 def measure() -> Iterator[Figure]:

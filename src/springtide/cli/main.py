@@ -31,12 +31,13 @@ from springtide.cli.profile.command import profile
 from springtide.cli.replay.command import replay
 from springtide.cli.replicas.command import replicas
 from springtide.cli.snapshot.command import snapshot
+from springtide.cli.ui.command import ui
 from springtide.cli.why.command import why
 
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
-_SERVERS: Final = frozenset({"autoscaler", "extender", "replicas"})
+_SERVERS: Final = frozenset({"autoscaler", "extender", "replicas", "ui"})
 """A crash of these may not be reproducible, so its traceback is always printed."""
 _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 
@@ -62,6 +63,7 @@ springtide.add_command(plan)
 springtide.add_command(consolidate)
 springtide.add_command(headroom)
 springtide.add_command(why)
+springtide.add_command(ui)
 springtide.add_command(groups)
 springtide.add_command(gang)
 springtide.add_command(replay)

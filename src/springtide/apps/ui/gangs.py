@@ -1,7 +1,7 @@
 """Adds the running ranks of each gang to the gang plan, which covers only pending ones."""
 
 from collections import OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -59,7 +59,11 @@ class GangTracker:
             plan = plan_gangs(found, previous=self._history(), policies=self._policies)
         return GangsReport(self._observe(jobs), plan)
 
-    def _observe(self, jobs: Iterable[Job]) -> dict[str, list[RunningRank]]:
+    def _observe(self, jobs: Sequence[Job]) -> dict[str, list[RunningRank]]:
+        for job in jobs:
+            for task in (*job.terminating, *job.failed):
+                if task.pod.node_name and (job.owner, task.rank) not in self._runs:
+                    self._record(job, task)
         return {
             job.key: [
                 RunningRank(
@@ -74,7 +78,7 @@ class GangTracker:
         }
 
     def _record(self, job: Job, task: Task) -> str:
-        """Remember a running task, and return the node of its predecessor."""
+        """Remember a bound task, and return the node of its predecessor."""
         if not job.owner or task.rank == NO_RANK:
             return ""
         key, node = (job.owner, task.rank), ""
@@ -92,9 +96,11 @@ class GangTracker:
         return replace(
             previous,
             pods=tuple({each.key: each for each in pods}.values()),
-            pod_groups=tuple({each.key: each for each in groups}.values()),
+            pod_groups=tuple({(each.namespace, each.name): each for each in groups}.values()),
         )
 
 
 def _gangs(gang_input: GangInput) -> Sequence[Job]:
-    return [job for job in gang_input.jobs if job.tasks and (job.group or job.is_npu)]
+    return [
+        job for job in gang_input.jobs if (job.tasks or job.failed) and (job.group or job.is_npu)
+    ]

@@ -25,6 +25,7 @@ def render_page(sections: Sections | None = None) -> str:
         for name, text in sorted(static.items())
         if name.endswith(".js")
     }
+    modules["preact"] = _module_url("preact.mjs", static["preact.mjs"])
     return Template(static["index.html"]).substitute(
         nonce=secrets.token_urlsafe(),
         connect="'self'" if sections is None else "'none'",

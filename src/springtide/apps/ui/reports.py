@@ -91,7 +91,7 @@ class ReportBuilder:
         # The pod may name the devices of an empty group, and has to tolerate its taints.
         for group in state.picture.groups:
             if isinstance(template := group.template, NodeTemplate):
-                ledger.add_node(template.node, template.inventories)
+                ledger.add_node(template.node, dict(template.inventories))
         sources = QuerySources(
             picture=state.picture,
             pods=self._found.pods,

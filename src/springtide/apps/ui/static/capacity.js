@@ -1,10 +1,11 @@
 // The Capacity view: the reports of `plan`, `consolidate` and `headroom`, and the what-if form.
 
+import { h } from "preact";
 import { data, fetchWhatIf, isExported, sum } from "ui/data.js";
-import { h } from "ui/dom.js";
 import { memoize, redraw, setView, view } from "ui/state.js";
 import {
   abbreviate,
+  details,
   emptyView,
   figures,
   muted,
@@ -33,8 +34,8 @@ export function capacityView() {
     h(
       "div",
       null,
-      panel("Headroom", headroom(data.headroom)),
       panel("Scale-down", consolidation(data.consolidation)),
+      panel("Headroom", headroom(data.headroom)),
     ),
   );
 }
@@ -95,7 +96,7 @@ const requestWhatIf = memoize((size, count, _submission) => {
 
 function whatIf() {
   if (isExported) return muted("An exported file cannot plan. Run springtide ui to try more pods.");
-  const onsubmit = (event) => {
+  const onSubmit = (event) => {
     event.preventDefault();
     submissions++;
     setView(Object.fromEntries(new FormData(event.target)));
@@ -111,7 +112,7 @@ function whatIf() {
   return [
     h(
       "form",
-      { class: "toolbar", onsubmit },
+      { class: "toolbar", onSubmit },
       field("More pods", "count", "8", { type: "number", min: 1, max: 10_000 }),
       field("Size", "size", "gpu=1,cpu=2,memory=8Gi", { size: 32, maxlength: 500 }),
       h("button", null, "Plan"),
@@ -139,7 +140,7 @@ function headroom(report) {
   return [
     h("p", { class: "lead" }, report.summary),
     table("Headroom by pod size", report.asks, {
-      Pod: (each) => [each.name, each.source !== "Ladder" && muted(each.text)],
+      Pod: (each) => (each.source === "Ladder" ? each.text : [each.name, muted(each.text)]),
       "More fit": (each) => (each.isAtLeast ? `≥ ${number(each.more)}` : each.more),
       "On one node": (each) => each.onOneNode,
       "Limited by": (each) => each.denied || each.limits[0]?.reason,
@@ -162,10 +163,14 @@ function consolidation(report) {
           1,
         ),
     }),
-    table("Nodes that stay", report.kept, {
-      "Node that stays": (each) => each.name,
-      Requested: requested,
-      Why: (each) => each.message || each.reason,
-    }),
+    report.kept.length > 0 &&
+      details(
+        "Why the other nodes stay",
+        table("Nodes that stay", report.kept, {
+          Node: (each) => each.name,
+          Requested: requested,
+          Why: (each) => each.message || each.reason,
+        }),
+      ),
   ];
 }

@@ -1,7 +1,7 @@
 // The Devices view: allocation per device, and the pods on the selected one.
 
+import { h } from "preact";
 import { data, sum } from "ui/data.js";
-import { h } from "ui/dom.js";
 import { groupingSelect, heatmap, legend } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
 import {

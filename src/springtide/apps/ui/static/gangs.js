@@ -1,7 +1,7 @@
 // The Gangs view: running ranks and those that `springtide gang plan` places, on the topology.
 
+import { h } from "preact";
 import { data, sum } from "ui/data.js";
-import { h } from "ui/dom.js";
 import { groupingSelect, heatmap, legend } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
 import {

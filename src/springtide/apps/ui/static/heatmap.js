@@ -1,23 +1,25 @@
 // Draws one block per node and one cell per device, on one canvas per group of nodes.
 // Pixels are written directly, because 40,000 elements or fillRect calls are too slow.
 
+import { h } from "preact";
 import { data, sum } from "ui/data.js";
-import { h } from "ui/dom.js";
 import { memoize, setView, view } from "ui/state.js";
 import { muted, plural, select, swatch } from "ui/widgets.js";
 
 const GROUPINGS = { superPod: "Super pod", group: "Node group", zone: "Zone", node: "Node" };
 // The first scale that holds all cells is used. Lengths are in pixels.
 const SCALES = [
-  { cellsMax: 640, pitch: 22, size: 20, columns: 8, gap: 12, label: 18 },
+  { cellsMax: 640, pitch: 21, size: 19, columns: 8, gap: 12, label: 18 },
   { cellsMax: 3_000, pitch: 13, size: 12, columns: 4, gap: 5, label: 0 },
   { cellsMax: 12_000, pitch: 8, size: 7, columns: 4, gap: 3, label: 0 },
   { cellsMax: Infinity, pitch: 5, size: 5, columns: 4, gap: 2, label: 0 },
 ];
 // Marks differ in shape as well as in color. Each tests whether a pixel belongs to it.
 const MARKS = {
-  unhealthy: (x, y, size) => Math.min(Math.abs(x - y), Math.abs(x + y + 1 - size)) < size / 10,
-  stranded: (x, y, size) => x - y >= size * 0.35,
+  unhealthy: (x, y, size) =>
+    Math.min(Math.abs(x - y), Math.abs(x + y + 1 - size)) >= size / 12 ||
+    Math.min(x, y, size - 1 - x, size - 1 - y) < size / 5,
+  stranded: (x, y, size) => x >= y,
 };
 const collator = new Intl.Collator("en", { numeric: true });
 const painters = new WeakMap();
@@ -127,9 +129,9 @@ function groupMap(grid, scene) {
     tabindex: 0,
     role: "application",
     "aria-label": `Devices of ${name}. Select one with the arrow keys.`,
-    onclick: (event) => setView(grid.at(event)),
-    onmousemove: (event) => event.target.setAttribute("title", grid.at(event)?.node ?? ""),
-    onkeydown: (event) => {
+    onClick: (event) => setView(grid.at(event)),
+    onMouseMove: (event) => event.target.setAttribute("title", grid.at(event)?.node ?? ""),
+    onKeyDown: (event) => {
       if (!event.key.startsWith("Arrow") || event.altKey || event.metaKey) return;
       event.preventDefault();
       setView(grid.step(...selected(), event.key));
@@ -138,6 +140,7 @@ function groupMap(grid, scene) {
       );
     },
     ref: (element) => {
+      if (!element) return;
       if (!painters.has(element)) painters.set(element, memoize(paint));
       painters.get(element)(element, grid, scene, palette(document.documentElement.dataset.theme));
     },
@@ -153,7 +156,7 @@ function groupMap(grid, scene) {
   const [block, cell] = selected();
   return h(
     "div",
-    null,
+    { key: name },
     h("h3", null, name, " ", h("small", null, plural(nodes.length, "node"))),
     h(
       "div",

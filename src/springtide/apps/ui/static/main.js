@@ -1,13 +1,13 @@
 // The page frame: navigation, the state of the data, and problems of the input.
 
+import { h, render } from "preact";
 import { capacityView } from "ui/capacity.js";
 import { data, isExported, load } from "ui/data.js";
 import { devicesView } from "ui/devices.js";
-import { h, render } from "ui/dom.js";
 import { gangsView } from "ui/gangs.js";
 import { pendingView, podCount } from "ui/pending.js";
 import { view } from "ui/state.js";
-import { list, muted, number, plural, problemText, select, viewLink } from "ui/widgets.js";
+import { details, list, muted, number, plural, problemText, select, viewLink } from "ui/widgets.js";
 
 // `reports` are those whose problems and notes apply to the view.
 const VIEWS = [
@@ -117,13 +117,7 @@ function content(current) {
         list("Problems", blocking),
       ),
     current.show(),
-    notes.length > 0 &&
-      h(
-        "details",
-        null,
-        h("summary", null, `Warnings and assumptions (${notes.length})`),
-        list("Notes", notes),
-      ),
+    notes.length > 0 && details(`Warnings and assumptions (${notes.length})`, list("Notes", notes)),
   ];
 }
 

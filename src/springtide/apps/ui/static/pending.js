@@ -1,11 +1,12 @@
 // The Pending pods view: the report of `springtide why`.
 
+import { h } from "preact";
 import { data, sum } from "ui/data.js";
-import { h } from "ui/dom.js";
 import { groupingSelect, heatmap } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
 import {
   abbreviate,
+  details,
   emptyView,
   link,
   list,
@@ -19,7 +20,8 @@ import {
   table,
 } from "ui/widgets.js";
 
-const REASON_COLORS = ["orange", "sky", "purple", "yellow", "red"];
+const REASON_COLORS = ["orange", "purple", "yellow", "red", "sky"];
+const DEVICE_COUNTS = /\b\d+\/\d+ /g;
 const FITS = "Fits";
 
 export const podCount = (entries) => sum(entries, (each) => each.pods.length);
@@ -62,17 +64,19 @@ export function pendingView() {
   );
 }
 
-/** The report lists the nodes that come closest first. */
+/** Prefers the reason that the smallest change removes to the most common one. */
 function cause(entry) {
   if (entry.state !== "Waiting") return entry.state;
   if (entry.fits) return "Fits now";
   if (entry.verdicts.some((each) => each.fits)) return "The gang cannot start";
-  return entry.verdicts[0]?.reason ?? "No node is available";
+  const closest = entry.verdicts.find((each) => each.nodes.includes(entry.changes[0]?.node));
+  return (
+    (closest ?? entry.verdicts[0])?.reason.replaceAll(DEVICE_COUNTS, "") ?? "No node is available"
+  );
 }
 
 function explanation(entry) {
   const [smallest, ...others] = entry.changes.map((each) => each.text);
-  const details = (title, content) => h("details", null, h("summary", null, title), content);
   return panel(
     "Explanation",
     h("h3", null, abbreviate(entry.pods)),
@@ -81,11 +85,14 @@ function explanation(entry) {
     smallest && h("p", { class: "callout" }, h("b", null, "Smallest change: "), smallest),
     others.length > 0 && h("h3", null, "Alternatives"),
     list("Alternatives", others),
-    table("Node groups that do not help", entry.groups, {
-      "Node group": (each) => each.group,
-      "Why a new node does not help": (each) =>
-        [each.reason, each.detail].filter(Boolean).join(": "),
-    }),
+    entry.groups.length > 0 &&
+      details(
+        `Why ${plural(entry.groups.length, "node group")} cannot help`,
+        table("Node groups that do not help", entry.groups, {
+          "Node group": (each) => each.group,
+          Reason: (each) => [each.reason, each.detail].filter(Boolean).join(": "),
+        }),
+      ),
     entry.message && details("Predicted scheduler message", muted(entry.message)),
     entry.lastMessage && details("Last scheduler message", muted(entry.lastMessage)),
     entry.pods.length > 2 &&

@@ -1,13 +1,14 @@
 // Formatting and small components that the views share.
 
-import { h } from "ui/dom.js";
+import { h } from "preact";
 import { href, redraw, setView, view } from "ui/state.js";
 
-const PAGE_SIZE = 12;
+const PAGE_SIZE = 8;
 const pageSizes = new Map();
 
 export const number = new Intl.NumberFormat("en", { maximumFractionDigits: 1 }).format;
-export const percent = new Intl.NumberFormat("en", { style: "percent" }).format;
+export const percent = new Intl.NumberFormat("en", { style: "percent", roundingMode: "floor" })
+  .format;
 export const price = new Intl.NumberFormat("en", {
   minimumFractionDigits: 2,
   maximumFractionDigits: 4,
@@ -23,7 +24,7 @@ export function abbreviate(names, shown = 2) {
 }
 
 export function link(changes, text, isCurrent = false) {
-  return h("a", { href: href(changes), "aria-current": isCurrent && "true" }, text);
+  return h("a", { href: href(changes), "aria-current": isCurrent }, text);
 }
 
 /** Links to another view, without the filters and selections of this one. */
@@ -37,6 +38,8 @@ export const nodeLink = (name) => viewLink({ view: "devices", q: name, node: nam
 export function panel(title, ...content) {
   return h("section", { class: "panel", "aria-label": title }, h("h2", null, title), content);
 }
+
+export const details = (title, content) => h("details", null, h("summary", null, title), content);
 
 export function emptyView(title, text, command) {
   return h("div", { class: "empty" }, h("h2", null, title), muted(text), h("code", null, command));
@@ -52,15 +55,15 @@ export function figures(values) {
 
 /** A drop-down for the view state `name`. `options` are pairs of value and text. */
 export function select(label, name, options, value = view[name] ?? "") {
-  const onchange = (event) => setView({ [name]: event.target.value });
+  const onChange = (event) => setView({ [name]: event.target.value });
   const items = options.map(([value, text]) => h("option", { value }, text));
-  return h("label", null, label, h("select", { name, value, onchange }, items));
+  return h("label", null, label, h("select", { name, value, onChange }, items));
 }
 
 export function search(placeholder) {
-  const oninput = (event) => setView({ q: event.target.value });
+  const onInput = (event) => setView({ q: event.target.value });
   const value = view.q ?? "";
-  return h("input", { type: "search", "aria-label": "Search", placeholder, value, oninput });
+  return h("input", { type: "search", "aria-label": "Search", placeholder, value, onInput });
 }
 
 export const searchText = () => (view.q ?? "").trim().toLowerCase();
@@ -68,14 +71,14 @@ export const searchText = () => (view.q ?? "").trim().toLowerCase();
 /** Renders the first items of the list `id` with `show`, and a button for more. */
 export function paged(id, items, show) {
   const size = pageSizes.get(id) ?? PAGE_SIZE;
-  const onclick = () => {
+  const onClick = () => {
     pageSizes.set(id, size * 4);
     redraw();
   };
   const text = `Show more (${number(items.length - size)} hidden)`;
   return [
     items.length > 0 && show(items.slice(0, size)),
-    items.length > size && h("button", { class: "more", onclick }, text),
+    items.length > size && h("button", { class: "more", onClick }, text),
   ];
 }
 

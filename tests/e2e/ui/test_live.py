@@ -1,0 +1,51 @@
+"""The page on a cluster that changes, fails and recovers."""
+
+import pytest
+from anyio.from_thread import start_blocking_portal
+from playwright.sync_api import expect
+
+from bench import clusters
+from tests.support.fakes.kube_api import ApiReply, KubeApi, serve_api
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.fakes.object_store import ObjectStore
+
+pytestmark = pytest.mark.e2e
+
+
+def test_the_page_follows_the_cluster_and_marks_stale_data(
+    page, serve, processes, errors, tmp_path
+):
+    api = KubeApi(ObjectStore())
+    api.store.create(("", "nodes"), "", clusters.node(0, 1))
+    api.scripted += [("/api/v1/resourcequotas", ApiReply(status=403))] * 100
+    placed = "gpu-a100-80g-00000", "GPU-00000-0"
+    pod = clusters.pod(0, clusters.shapes(1)[0], placed=placed, memory_mib=2048)
+    device, alert = page.get_by_role("region", name="Device", exact=True), page.get_by_role("alert")
+
+    with (
+        start_blocking_portal() as portal,
+        portal.wrap_async_context_manager(serve_api(api)) as address,
+    ):
+        url = serve("live", "-A", "--kubeconfig", kubeconfig(tmp_path / "config", address))
+        page.goto(f"{url}#node={placed[0]}")
+        expect(device).to_contain_text("No pods.")
+        expect(page.get_by_role("main")).to_contain_text("forbidden: resourcequotas")
+
+        portal.call(api.store.create, ("", "pods"), "team-0", pod)
+        expect(device).to_contain_text("2,048 of 81,920 MiB")
+
+        portal.call(api.scripted.extend, [("/api/v1/pods", ApiReply(status=503))] * 100)
+        portal.call(api.order, "end")
+        expect(alert).to_contain_text("Stale data. pods")
+
+        portal.call(api.store.delete, ("", "pods"), "team-0", pod["metadata"]["name"], {})
+        portal.call(api.scripted.clear)
+        expect(device).to_contain_text("No pods.")
+        expect(alert).to_be_empty()
+
+        assert processes.stop("live") == 0
+        expect(alert).to_contain_text("The connection to springtide ui is lost")
+        expect(device).to_contain_text(placed[1])
+
+    page.close()
+    errors[:] = [each for each in errors if "ERR_CONNECTION_REFUSED" not in each]
