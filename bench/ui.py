@@ -67,6 +67,7 @@ def running_pod(index: int, shape: dict, placed: tuple[str, str], *, in_gang: bo
     pod = clusters.pod(index, shape, placed=placed, memory_mib=shape["gpumem"])
     annotations, key = pod["metadata"]["annotations"], "hami.io/vgpu-devices-allocated"
     annotations[key] = annotations[key].replace(",0:", f",{shape['gpucores']}:")
+    del pod["spec"]["volumes"]  # Local storage would rule out every scale-down.
     if in_gang and pod["metadata"]["namespace"] == "team-1":
         annotations["scheduling.k8s.io/group-name"] = "train"
     return pod

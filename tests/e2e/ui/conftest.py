@@ -9,7 +9,7 @@ from playwright.sync_api import expect, sync_playwright
 
 from tests.support.harness.processes import Processes
 
-TIMEOUT_S = 90
+TIMEOUT_S = 60
 
 
 # Not session-scoped: Playwright occupies the thread's event loop, which other tests need.

@@ -19,7 +19,7 @@ const MARKS = {
   unhealthy: (x, y, size) =>
     Math.min(Math.abs(x - y), Math.abs(x + y + 1 - size)) >= size / 12 ||
     Math.min(x, y, size - 1 - x, size - 1 - y) < size / 5,
-  stranded: (x, y, size) => x >= y,
+  stranded: (x, y) => x >= y,
 };
 const collator = new Intl.Collator("en", { numeric: true });
 const painters = new WeakMap();
