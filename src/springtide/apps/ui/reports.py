@@ -13,6 +13,7 @@ from springtide.apps.headroom.query_selection import QuerySources, select_querie
 from springtide.apps.headroom.synthetic_pods import InvalidAskError
 from springtide.apps.ui.devices import list_nodes
 from springtide.apps.ui.gangs import GangTracker
+from springtide.apps.why.pod_selection import PodSelection
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.templates.builder import NodeTemplate
@@ -63,7 +64,7 @@ class ReportBuilder:
         self._found = found
         return encode_sections(
             nodes=list(list_nodes(found, state, gang_input)),
-            why=why.run(found, why.WhyRequest(policies=policies), clock=clock),
+            why=self._why(found),
             plan=self._plan(found),
             headroom=headroom.run(found, headroom.HeadroomRequest(policies=policies), clock=clock),
             consolidation=consolidate(
@@ -80,6 +81,16 @@ class ReportBuilder:
             for index in range(count)
         )
         return self._plan(replace(self._found, manifests=(*self._found.manifests, *pods)))
+
+    def _why(self, found: DecodedInput) -> why.WhyReport:
+        names = PodSelection()
+        if found.manifests:
+            # By default, `why` would explain only the manifests.
+            pending = (pod for pod in found.pods if not pod.node_name and not pod.is_finished)
+            names = PodSelection(pods=tuple(pod.key for pod in (*pending, *found.manifests)))
+        return why.run(
+            found, why.WhyRequest(names=names, policies=self.policies), clock=self._clock
+        )
 
     def _plan(self, found: DecodedInput) -> plan.PlanReport:
         request = plan.PlanRequest(policies=self.policies)

@@ -1,6 +1,6 @@
 """The allocate action: gives each job at least its minimum of pods, or nothing."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 
 from springtide.engine.gang_scheduler.columns import NO_FIT
@@ -29,11 +29,7 @@ def allocate(session: Session) -> None:
 
 
 def pending_jobs(session: Session) -> list[Job]:
-    """Return the valid jobs with pending pods by priority and age, and report the invalid ones.
-
-    Within a priority, jobs whose previous nodes are all free go first. An older job would
-    otherwise take those nodes, and both would pull their images.
-    """
+    """Return the valid jobs with pending pods by priority and age, and report the invalid ones."""
     jobs = []
     for job in session.jobs.values():
         waiting = session.waiting.get(job.key)
@@ -43,11 +39,8 @@ def pending_jobs(session: Session) -> list[Job]:
             session.waiting[job.key] = problem
         else:
             jobs.append(job)
-
-    def order(job: Job) -> tuple[int, bool, bool, str, str]:
-        return -job.priority, not _can_return(session, job), not job.created, job.created, job.key
-
-    return sorted(jobs, key=order)
+    jobs.sort(key=lambda job: (-job.priority, not job.created, job.created, job.key))
+    return _returning_first(session, jobs) if session.config.prefer_previous_node else jobs
 
 
 def validate_job(session: Session, job: Job) -> Waiting | None:
@@ -123,11 +116,24 @@ def explain_shortage(session: Session, job: Job) -> Waiting:
     return Waiting(WaitReason.RESOURCES, message)
 
 
-def _can_return(session: Session, job: Job) -> bool:
-    ranked = [task for task in job.pending if task.count]
-    if not (ranked and session.config.prefer_previous_node):
-        return False
-    return all(session.can_return(job, task) for task in ranked)
+def _returning_first(session: Session, jobs: Sequence[Job]) -> list[Job]:
+    """Among restarting jobs of one priority and queue, move up those whose nodes are all free.
+
+    An older job would otherwise take those nodes, and both would pull. New jobs keep their place.
+    """
+
+    def is_displaced(index: int) -> bool:
+        job = jobs[index]
+        return not all(session.can_return(job, task) for task in job.pending if task.count)
+
+    places: dict[tuple[int, str], list[int]] = defaultdict(list)
+    for index, job in enumerate(jobs):
+        if session.preference(job).rows:
+            places[job.priority, job.queue].append(index)
+    moved: dict[int, int] = {}
+    for indexes in places.values():
+        moved.update(zip(indexes, sorted(indexes, key=is_displaced), strict=True))
+    return [jobs[moved.get(index, index)] for index in range(len(jobs))]
 
 
 def _attempt(

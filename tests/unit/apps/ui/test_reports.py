@@ -37,7 +37,7 @@ def devices(builder, found):
     return [device for node in nodes for device in node.devices]
 
 
-@pytest.mark.parametrize("name", ["eks-gpu", "device-claims", "spread-out", "gang", "super-pod"])
+@pytest.mark.parametrize("name", ["eks-gpu", "device-claims", "spread-out", "gang", "npu-modules"])
 def test_an_export_contains_the_reports_of_the_other_commands(name, tmp_path, capsys):
     path, export = str(EXAMPLES / name), tmp_path / "report.html"
 
@@ -106,6 +106,13 @@ def test_claimed_devices_list_their_pods(builder):
     shares = {each.id: each.shares for each in devices(builder, found)}
 
     assert shares == {"a": [], "b": [PodShare("shop/p")]}
+
+
+def test_stored_pending_pods_are_explained_along_with_manifests(builder):
+    sections = builder.build(example("super-pod"))
+
+    why, plan = (msgspec.json.decode(sections[name]) for name in ("why", "plan"))
+    assert sum(len(each["pods"]) for each in why["pods"]) == plan["pending"] == 12
 
 
 def test_npu_chips_have_their_reported_health(builder):

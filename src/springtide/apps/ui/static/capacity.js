@@ -11,7 +11,6 @@ import {
   muted,
   number,
   panel,
-  percent,
   price,
   problemText,
   table,
@@ -150,7 +149,7 @@ function headroom(report) {
 }
 
 function consolidation(report) {
-  const requested = (each) => each.utilization !== null && percent(each.utilization);
+  const requested = (each) => each.utilization !== null && `${number(100 * each.utilization)}%`;
   return [
     h("p", { class: "lead" }, report.summary),
     table("Removable nodes", report.removable, {

@@ -24,7 +24,7 @@ const LEGEND = {
   blue: "Previous node",
   orange: "Moved",
   sky: "No earlier run known",
-  other: "Other pods",
+  busy: "Other pods",
   idle: "Free",
   unhealthy: "Unhealthy",
 };
@@ -141,7 +141,7 @@ const scene = memoize((nodes, { job, ranks }) => {
         .get(node.name)
         ?.find((each) => !device || (each.rank !== null && holds(each, device)));
       if (rank) return rankColor(rank);
-      return device.shares.length ? "other" : "idle";
+      return device.shares.length ? "busy" : "idle";
     },
     mark: (_, device) => device?.isUnhealthy && "unhealthy",
     label: ({ name }) => {
