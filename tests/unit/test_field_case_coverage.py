@@ -7,15 +7,6 @@ TESTS = Path(__file__).resolve().parents[1]
 LAST = 77
 NAMED = re.compile(r'(?:def test_fc_|"FC-)(\d{3})')
 
-<<<<<<< HEAD
-NPU = "is about placing and evicting gangs live, by topology and by where they were before"
-
-NOT_YET = {
-    **dict.fromkeys((57, *range(59, 67)), NPU),
-}
-
-=======
->>>>>>> main
 
 def covered() -> set[int]:
     """Return the numbers of the cases that tests are named after."""

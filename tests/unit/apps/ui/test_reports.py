@@ -37,7 +37,7 @@ def devices(builder, found):
     return [device for node in nodes for device in node.devices]
 
 
-@pytest.mark.parametrize("name", ["eks-gpu", "device-claims", "spread-out", "gang", "npu-modules"])
+@pytest.mark.parametrize("name", ["eks-gpu", "device-claims", "spread-out", "gang", "warm-group"])
 def test_an_export_contains_the_reports_of_the_other_commands(name, tmp_path, capsys):
     path, export = str(EXAMPLES / name), tmp_path / "report.html"
 
