@@ -47,5 +47,8 @@ def test_the_page_follows_the_cluster_and_marks_stale_data(
         expect(alert).to_contain_text("The connection to springtide ui is lost")
         expect(device).to_contain_text(placed[1])
 
+    # Watching a kind that is not installed would fail forever with 403 for most users.
+    absent = [each.path for each in api.asked if each.path.endswith("/nodepools")]
+    assert len(absent) == len(set(absent))
     page.close()
     errors[:] = [each for each in errors if "ERR_CONNECTION_REFUSED" not in each]

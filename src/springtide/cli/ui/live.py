@@ -33,10 +33,9 @@ def serve_cluster(
     serve: Callable[[ReportFeed], Awaitable[None]],
 ) -> None:
     """Keep a feed current until `serve` returns."""
-    # Informers retry forever, so one list first reports bad credentials and finds forbidden kinds.
+    # Informers retry forever, so one list first reports bad credentials and finds readable kinds.
     with open_reporter(0) as reporter:
         probe = replace(cluster_input.read(cluster, _resources(), onlooker=reporter), sources=())
-    readable = [each for each in _resources() if each not in (*probe.denied, *probe.unserved)]
     files = replace(files, notes=(*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE))
     status = PageStatus(source=probe.name, read_s=MachineWallClock().unix_s(), is_live=True)
     timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
@@ -51,7 +50,7 @@ def serve_cluster(
                 files,
                 log=log,
                 policies=builder.policies,
-                resources=readable,
+                resources=probe.listed,
                 with_preferences=True,
             )
             feed = ReportFeed(builder, status, {})

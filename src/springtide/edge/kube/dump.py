@@ -35,12 +35,13 @@ _NULL_LOGGER: Final = NullLogger()
 
 
 class ClusterDump(msgspec.Struct, frozen=True, kw_only=True):
-    """The list pages in resource order, and the resources that could not be listed."""
+    """The list pages in resource order, and which resources could or could not be listed."""
 
     name: str
     sources: tuple[InputSource, ...] = ()
     denied: tuple[ApiResource, ...] = ()
     unserved: tuple[ApiResource, ...] = ()
+    listed: tuple[ApiResource, ...] = ()
 
 
 def dump_cluster(
@@ -145,6 +146,7 @@ def _collect(
             if not isinstance(outcome, ClusterError)
             for page in outcome
         ),
+        listed=tuple(resource for resource, outcome in pairs if isinstance(outcome, list)),
         denied=tuple(
             resource for resource, outcome in pairs if isinstance(outcome, ForbiddenError)
         ),
