@@ -112,6 +112,7 @@ def _choices(options: Mapping[str, Any], given: ManifestInput) -> ManifestOption
         selector=_selector(options["selector"], "--selector"),
         met_by=_selector("" if cluster is None else cluster.selector, "store.kubernetes.selector"),
         in_cluster=given.settings.is_coordinated or not is_elsewhere,
+        uses_etcd=is_elsewhere,
         reaches=store is None or process.prestop_on_metrics or bool(options["prestop_port"]),
         service_account=options["service_account"],
         container=options["container"],

@@ -192,6 +192,13 @@ def test_members_that_meet_in_etcd_get_no_rights(
     assert "Role" not in kinds
 
 
+def test_the_patch_protects_etcd_members_from_node_scale_down(tmp_path, capsys, named):
+    ends(tmp_path, *named, "--patch", store=ETCD, process={"prestopOnMetrics": True})
+
+    template = yaml.safe_load(capsys.readouterr().out)["spec"]["template"]
+    assert template["metadata"] == {"annotations": {"springtide.io/replica": ""}}
+
+
 WRONG: dict[str, tuple[list[str], dict[str, Any], str]] = {
     "no namespace": ([], {}, "pass --namespace"),
     "no selector": (["-n", "game"], {}, "pass --selector"),

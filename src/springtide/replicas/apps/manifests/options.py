@@ -52,6 +52,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `grace_s_min`: the configured `controller.stopGrace`.
     - `met_by`: the pod selector of the Kubernetes store.
     - `in_cluster`: members use the Kubernetes API and need RBAC permissions.
+    - `uses_etcd`: members register in etcd, so they do not annotate their pods.
     - `reaches`: the kubelet can reach the preStop endpoint.
     - `has_hook`: the member's container has its own preStop hook, which is kept.
     - `app_containers`: containers next to a sidecar, which need the hook too unless they are in
@@ -63,6 +64,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     selector: Mapping[str, Any] = {}
     met_by: Mapping[str, Any] = {}
     in_cluster: bool = True
+    uses_etcd: bool = False
     reaches: bool = True
     service_account: str = ""
     container: str = ""

@@ -7,6 +7,7 @@ labels, so neither the template nor the selector contains them.
 from collections.abc import Iterator
 from typing import Final
 
+from springtide.base.annotations import REPLICA
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
 from springtide.replicas.model.settings import ReplicaSettings
 
@@ -50,11 +51,13 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
         "metadata": {"name": workload.name, "namespace": choices.namespace},
         "spec": {
             "template": {
+                # The node autoscaler evicts no pod with this annotation.
+                **({"metadata": {"annotations": {REPLICA: ""}}} if choices.uses_etcd else {}),
                 "spec": {
                     "serviceAccountName": choices.service_account,
                     "terminationGracePeriodSeconds": grace_s(settings, choices),
                     **{name: each for name, each in lists.items() if each},
-                }
+                },
             }
         },
     }
