@@ -64,6 +64,11 @@ def is_long_terminating(pod: Pod, now_s: float) -> bool:
     return deleted_s is not None and deleted_s + grace_s + _TERMINATION_SLACK_S < now_s
 
 
+def is_workload(pod: Pod, now_s: float) -> bool:
+    """Return whether a pod needs another node if its own is removed."""
+    return not (pod.is_daemon or pod.is_mirror or (pod.deleted and is_long_terminating(pod, now_s)))
+
+
 class DrainRules:
     """Checks successive nodes. `allowed` has the remaining disruptions of each budget."""
 
@@ -124,12 +129,18 @@ class DrainRules:
         self.allowed.subtract(charged)
         return all(self.allowed[key] >= 0 for key in charged)
 
-    def _unconditional_reason(self, pod: Pod) -> BlockingReason | None:
-        """Apply the rules that the safe-to-evict annotation does not override."""
+    def protection(self, pod: Pod) -> BlockingReason | None:
+        """Apply the rules that other autoscalers lack."""
         if pod.gang_links and not pod.is_finished and self._is_gang_member(pod):
             return BlockingReason.GANG
         if REPLICA in pod.annotations and not pod.is_finished:
             return BlockingReason.REPLICA
+        return None
+
+    def _unconditional_reason(self, pod: Pod) -> BlockingReason | None:
+        """Apply the rules that the safe-to-evict annotation does not override."""
+        if reason := self.protection(pod):
+            return reason
         owner, options = pod.owner, self._options
         if self._controllers is None or owner is None or not options.skips_custom_controllers:
             return None

@@ -9,7 +9,7 @@ import numpy as np
 
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.placement.classes import bound_amounts
-from springtide.engine.scaledown.drainability import is_long_terminating
+from springtide.engine.scaledown.drainability import is_long_terminating, is_workload
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.results import UnremovableReason
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
@@ -67,7 +67,11 @@ class EligibilityChecker:
         """Return the node's utilization, or None if it reports no CPU or memory."""
         row = self._ledger.rows[name]
         if devices := self._device_utilization.get(name):
-            return max(devices)
+            # Without a kubelet, evicted pods never finish terminating or release their devices.
+            is_dead = not self._ledger.nodes[row].is_ready and not any(
+                is_workload(pod, self._now_s) for pod in self._cluster.evictable.residents.on(row)
+            )
+            return Utilization(0.0, max(devices).resource) if is_dead else max(devices)
         options = self.options.get(self._cluster.group_of.get(name, ""), self._defaults)
         fractions = self._fractions(row, options)
         if plain := [

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import PODS
 from springtide.base.taints import Taint
-from springtide.engine.scaledown.drainability import DrainRules
+from springtide.engine.scaledown.drainability import DrainRules, is_workload
 from springtide.engine.scaledown.eligibility import DELETION_TAINT, EligibilityChecker
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.rescheduler import PlacementMemory, PodRun, Rescheduler, as_pending
@@ -147,10 +147,17 @@ def immovable_nodes(cluster: ScaleDownInput, options: ScaleDownOptions, now_s: f
         simulator = RemovalSimulator(cluster, overlay, options, now_s)
 
         def workload(name: str) -> list[Pod]:
-            return [pod for pod in simulator.pods_on(name) if not (pod.is_daemon or pod.is_mirror)]
+            return [pod for pod in simulator.pods_on(name) if is_workload(pod, now_s)]
 
-        staying = [name for _, name in by_use if simulator.evacuate(name, workload(name))]
-        return {
+        pinned = {
+            name for _, name in by_use if any(map(simulator.rules.protection, workload(name)))
+        }
+        staying = [
+            name
+            for _, name in by_use
+            if name not in pinned and simulator.evacuate(name, workload(name))
+        ]
+        return pinned | {
             name
             for name in staying
             if any(each.asks for each, _ in simulator.classify(workload(name)))

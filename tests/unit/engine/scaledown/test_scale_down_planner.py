@@ -129,3 +129,31 @@ def test_two_nodes_never_count_on_the_same_free_card():
 
     assert len(immovable_nodes(cluster, ScaleDownOptions(), 0)) == 2
     assert cluster.tables.ledger.holdings == before
+
+
+def test_pods_stuck_in_termination_do_not_keep_a_dead_device_node():
+    node = hami_node("a-1", 1)
+    node["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+    stuck = on_card("job", "a-1", 24000, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"})
+    cluster, planner = cluster_of(node, stuck), ScaleDownPlanner(ScaleDownOptions())
+
+    planner.update(cluster, 600)
+
+    assert [each.node for each in planner.deletable(1801)] == ["a-1"]
+    assert not immovable_nodes(cluster, ScaleDownOptions(), 600)
+
+
+@pytest.mark.parametrize(
+    ("annotations", "expected"),
+    [
+        ({}, set()),
+        ({"scheduling.k8s.io/group-name": "job"}, {"a-1"}),
+        ({"springtide.io/replica": ""}, {"a-1"}),
+    ],
+)
+def test_gang_members_and_replicas_are_immovable_although_they_fit_elsewhere(annotations, expected):
+    pod = on_card("web", "a-1", 1000)
+    pod["metadata"]["annotations"] |= annotations
+    cluster = cluster_of(hami_node("a-1", 1), hami_node("spare", 1), pod)
+
+    assert immovable_nodes(cluster, ScaleDownOptions(), 0) == expected
