@@ -47,6 +47,8 @@ from springtide.wire.documents import DecodedInput
 
 REBUILD_AFTER_NODES: Final = 50_000
 """A ledger interns the labels, taints and devices of every node version; a rebuild frees them."""
+REBUILD_AFTER_PODS: Final = 100_000
+"""It also interns the labels and affinity terms of pods that have left, such as each Job's name."""
 
 
 class ClusterCache:
@@ -127,6 +129,7 @@ class ClusterCache:
         if old is not None:
             self._remove_pod(key, old)
         if pod is None:
+            self._departures += 1
             return
         self.pods[key] = pod
         if pod.gang_links:
@@ -218,6 +221,8 @@ class ClusterCache:
         members = queue_order(self._gang_pods.values(), ())
         placed, _, _ = partition_pods(members, self.nodes, objects.device_objects)
         gangs = collect_gangs(members, objects.pod_groups, placed=placed, waiting=waiting)
+        problems = list(gangs.problems)
+        usable_profiles(objects.profiles if self.families else (), self.families, problems)
         return ClusterSnapshot(
             ledger=self._ledger,
             groups=tuple(groups),
@@ -225,7 +230,7 @@ class ClusterCache:
             gangs=gangs.gangs,
             apart=tuple(apart),
             denied=(),
-            problems=gangs.problems,
+            problems=tuple(problems),
             read_keys=self._label_keys,
             defaults=defaults,
             evictable=EvictablePods(residents=self._residents, budgets=objects.budgets),
@@ -233,7 +238,7 @@ class ClusterCache:
 
     def sync(self) -> None:
         """Bring the ledger up to date. `open` does so too."""
-        if self._loads > REBUILD_AFTER_NODES:
+        if self._loads > REBUILD_AFTER_NODES or self._departures > REBUILD_AFTER_PODS:
             self._reset_ledger()
         ledger = self._ledger
         for name in sorted(self._unloaded.difference(self.nodes).intersection(ledger.rows)):
@@ -261,7 +266,7 @@ class ClusterCache:
         self._ledger = Ledger()
         self._ledger.quotas = quotas_of(self.objects.quotas, self.families, problems=[])
         self._residents = PodsByNode()
-        self._loads = 0
+        self._loads = self._departures = 0
         # Nodes whose rows are out of date and hold nothing, and nodes whose pods have changed.
         self._unloaded = set(self.nodes)
         self._touched: set[str] = set()

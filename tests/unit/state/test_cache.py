@@ -14,11 +14,15 @@ from springtide.edge.cluster import (
     Resumed,
     Synced,
 )
+from springtide.edge.machine import MachineClock
+from springtide.state.cache import REBUILD_AFTER_PODS, ClusterCache
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.informers import ClusterInformers
+from springtide.state.registry import PlacementPolicies
 from tests.support.builders import profiles
 from tests.support.builders.gpu_clusters import hami_node, stored
 from tests.support.builders.manifests import REQUIRED
+from tests.support.builders.scale_down import decoded, running
 from tests.support.fakes import virtual_time
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
@@ -96,6 +100,22 @@ def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
                 assert summary(state) == summary(build_cluster_state(cache.input()))
 
     watch(MemoryCluster(store), scenario)
+
+
+def test_the_ledger_is_rebuilt_after_many_pods_have_come_and_gone():
+    found = decoded([hami_node("a-1", 1), running("job"), running("web")])
+    cache, (job, web) = ClusterCache(decoded([]), PlacementPolicies()), found.pods
+    cache.set_node("a-1", found.nodes[0])
+    cache.set_pod(web.key, web)
+    with cache.open(clock=MachineClock()) as state:
+        old, before = state.picture.ledger, summary(state)
+
+    for pod in (job, None) * (REBUILD_AFTER_PODS + 1):
+        cache.set_pod(job.key, pod)
+
+    with cache.open(clock=MachineClock()) as state:
+        assert state.picture.ledger is not old
+        assert summary(state) == before
 
 
 def test_unreadable_objects_are_reported_until_they_are_deleted():
