@@ -178,3 +178,30 @@ async def test_a_taint_that_cannot_be_removed_does_not_stop_scale_ups():
     await cluster.run(40)
 
     assert cluster.cloud.calls == [("a", 1)]
+
+
+@in_virtual_time
+async def test_a_pod_that_arrives_after_the_evictions_keeps_its_node():
+    cluster = await draining()
+    node = min(cluster.tainted)
+    annotations = {"delay-deletion.cluster-autoscaler.kubernetes.io/logs": "true"}
+    cluster.store.merge(NODE_KIND, "", node, {"metadata": {"annotations": annotations}})
+    await cluster.run(100)
+
+    cluster.deploy("tolerant", 1, 1000, nodeName=node)
+    await cluster.run(100)
+
+    assert (cluster.cloud.calls, cluster.tainted) == ([], set())
+
+
+@pytest.mark.parametrize(("outage_s", "calls"), [(30, [("a", -1)]), (200, [])])
+@in_virtual_time
+async def test_only_a_long_outage_restarts_the_timers(outage_s, calls):
+    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
+    cluster.start()
+
+    for is_down, seconds in [(False, 250), (True, outage_s)] * 3:
+        cluster.cloud.is_down = is_down
+        await cluster.run(seconds)
+
+    assert cluster.cloud.calls == calls

@@ -21,7 +21,7 @@ from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster, in_vi
 
 
 @in_virtual_time
-async def test_o11_o12_a_cold_group_gets_packed_nodes_and_returns_to_zero():
+async def test_f2_f9_o11_o12_a_cold_group_gets_packed_nodes_and_returns_to_zero():
     cluster = AutoscaledCluster(a=Pool(cards=2))
     cluster.start()
     await cluster.run(10)
@@ -84,7 +84,7 @@ async def test_fc_047_o14_a_slow_driver_and_restarts_cause_no_second_scale_up():
     ],
 )
 @in_virtual_time
-async def test_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(fault, code):
+async def test_f14_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(fault, code):
     cluster = AutoscaledCluster(a=Pool(cards=2), b=Pool())
     vars(cluster.cloud.pools["a"]).update(fault)
     cluster.deploy("web", 2, 20000)
@@ -190,7 +190,7 @@ async def test_upcoming_nodes_count_once_against_limits(limits, seconds):
 
 
 @in_virtual_time
-async def test_o9_oversized_expendable_and_delayed_pods_add_no_node():
+async def test_f8_o9_oversized_expendable_and_delayed_pods_add_no_node():
     cluster = AutoscaledCluster(a=Pool())
     cluster.deploy("huge", 1, 30000)
     cluster.deploy("cheap", 1, 20000, priority=-11)
@@ -296,3 +296,54 @@ async def test_c16_a_long_error_is_truncated_in_the_status():
 
     info = cluster.status.node_groups[0].scale_up.backoff_info
     assert info["errorMessage"] == "x" * 489 + "<truncated>"
+
+
+@in_virtual_time
+async def test_a_price_of_zero_is_a_price():
+    cluster = AutoscaledCluster(a=Pool(), reserved=Pool())
+    for group, price in zip(cluster.documents[0]["groups"], (1, 0), strict=True):
+        group["price"] = price
+    cluster.deploy("web", 1)
+    cluster.start(expanders=("least-waste",), optimize_s=5)
+
+    await cluster.run(5)
+
+    assert cluster.cloud.calls == [("reserved", 1)]
+    assert not [each for each in cluster.logs if each.get("is_fault")]
+
+
+@in_virtual_time
+async def test_configuration_without_effect_is_logged():
+    cluster = AutoscaledCluster(a=Pool(max_size=10))
+    cluster.documents[0]["groups"][0]["maxSize"] = 2
+    cluster.documents[1]["spec"]["devices"][0]["vendor"] = "Nvida"
+    cluster.start()
+
+    await cluster.run(100)
+
+    logged = " ".join(each["message"] for each in cluster.logs if each["event"] == "configuration")
+    assert logged.count("The profile is ignored") == logged.count("0 to 10 nodes") == 1
+
+
+@in_virtual_time
+async def test_f13_a_cold_group_without_a_profile_is_not_scaled_up():
+    cluster = AutoscaledCluster(a=Pool())
+    del cluster.documents[1]
+    cluster.deploy("web", 1)
+    cluster.start()
+
+    await cluster.run(5)
+
+    assert not cluster.cloud.calls
+    assert "node unregistered" in cluster.events("NotTriggerScaleUp")[0]
+
+
+@in_virtual_time
+async def test_f10_free_memory_on_different_cards_does_not_add_up():
+    cluster = AutoscaledCluster(a=Pool(target=1, cards=2, boot_s=0, driver_s=0))
+    cluster.deploy("web", 3, 13000)
+    cluster.start()
+
+    await cluster.run(5)
+
+    assert cluster.cloud.calls == [("a", 1)]

@@ -44,6 +44,8 @@ T = TypeVar("T")
 PROVIDER_TIMEOUT_S: Final = 120.0
 BATCH_S: Final = 0.5
 """A loop starts this long after its trigger, so that the pods of a workload are planned together."""
+PAUSE_S_MAX: Final = 60.0
+"""A longer pause restarts the scale-down timers. If each did, a throttled API would keep all nodes."""
 
 _BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 _UNHEALTHY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
@@ -63,6 +65,7 @@ class AutoscalerController:
         )
         self._wake = asyncio.Event()
         self._is_stopped = False
+        self._active_s = 0.0
         self._registry = ClusterRegistry(settings.registry)
         self._nodes = NodeTracker(self._cache, settings)
         self._events = AutoscalerEvents(context, status_name)
@@ -106,7 +109,8 @@ class AutoscalerController:
                 paused = self._report(error)
             if paused:
                 self._actuator.abort(self._actuator.drains, paused)
-                self._simulator.scale_down.reset()
+                if self._now_s() > self._active_s + PAUSE_S_MAX:
+                    self._simulator.scale_down.reset()
                 self._input, self._simulation = None, Simulation()
             elif unreadable := context.informers.unreadable:
                 name = min(unreadable)
@@ -147,7 +151,8 @@ class AutoscalerController:
             self._actuator.start(planner, self._now_s())
         if manages_taints:
             await self._actuator.mark_candidates(given.group_of, planner.unneeded)
-        context.metrics.last_activity.labels("autoscaling").set(self._now_s())
+        self._active_s = self._now_s()
+        context.metrics.last_activity.labels("autoscaling").set(self._active_s)
         return ""
 
     async def _observe(self) -> None:

@@ -4,7 +4,7 @@ Pods are listed from the API server each time, so a lagging cache cannot hide on
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -28,7 +28,7 @@ from springtide.edge.cluster import (
     pod_ref,
 )
 from springtide.engine.scaledown import NodeRemoval, check_drain
-from springtide.engine.scaledown.eligibility import DELETION_TAINT
+from springtide.engine.scaledown.eligibility import DELETION_TAINT, DISABLED_ANNOTATION
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.wire.k8s import DecodeCache, decode_pod
@@ -56,13 +56,14 @@ class NodeDrain:
         self._context = context
         self._options = context.settings.drain
         self._events = events
+        self._known: Sequence[Pod] = ()
 
     async def run(self) -> None:
         """Return when the instance may be deleted. Raises `DrainError` or `ClusterError`."""
         await self._taint()
         await asyncio.sleep(self._options.after_taint_s)
         context, objects = self._context, self._context.informers.cache.objects
-        present = await self._list_pods()
+        present = self._known = await self._list_pods()
         check = check_drain(
             present,
             objects.budgets,
@@ -70,14 +71,13 @@ class NodeDrain:
             context.settings.scale_down,
             context.calendar.unix_s(),
         )
-        if check.blocker:
-            raise DrainError(check.blocker)
-        _reject_newcomers(check.pods, self.removal.pods)
+        if why := check.blocker or _newcomer(check.pods, self.removal.pods):
+            raise DrainError(why)
         self._events.record_pods("ScaleDown", "deleting pod for node scale down", check.pods)
         deadline_s = context.clock.monotonic_s() + self._options.eviction_s
         for pod in check.pods:
             await self._evict(pod, deadline_s)
-        await self._wait_until_gone(check.pods, present)
+        await self._wait_until_gone(check.pods)
         # Daemons go last, because other pods need their networking and storage to shut down.
         for pod in check.daemon_pods:
             default = "true" if check.pods else "false"
@@ -85,6 +85,14 @@ class NodeDrain:
                 with suppress(DrainError):
                     await self._evict(pod, 0.0)
         await self._wait_for_annotations()
+
+    def late_obstacle(self) -> str:
+        """Return why a drained node has to stay after all, or an empty string."""
+        cache, name = self._context.informers.cache, self.node.name
+        if cache.nodes[name].annotations.get(DISABLED_ANNOTATION) == "true":
+            return "scale-down was disabled for it"
+        # Pods may tolerate the taint, and a StatefulSet recreates a pod only once it is gone.
+        return _newcomer(cache.pods_on(name), (*self._known, *self.removal.pods))
 
     async def _taint(self) -> None:
         since = str(int(self._context.calendar.unix_s()))
@@ -115,14 +123,15 @@ class NodeDrain:
                 return
         raise DrainError("the autoscaler is no longer the leader, or its cache is out of date")
 
-    async def _wait_until_gone(self, evicted: Sequence[Pod], known: Sequence[Pod]) -> None:
+    async def _wait_until_gone(self, evicted: Sequence[Pod]) -> None:
         clock, uids = self._context.clock, {pod.uid for pod in evicted}
         deadline_s = clock.monotonic_s() + self._options.termination_s + _TERMINATION_MARGIN_S
         # Without a kubelet, evicted pods remain until their node is deleted.
         while uids and self.node.is_ready:
             await asyncio.sleep(_POLL_S)
             present = await self._list_pods()
-            _reject_newcomers(present, known)
+            if why := _newcomer(present, self._known):
+                raise DrainError(why)
             uids &= {pod.uid for pod in present}
             if uids and clock.monotonic_s() >= deadline_s:
                 raise DrainError(
@@ -160,8 +169,9 @@ class NodeDrain:
         return pods
 
 
-def _reject_newcomers(present: Sequence[Pod], known: Sequence[Pod]) -> None:
+def _newcomer(present: Iterable[Pod], known: Iterable[Pod]) -> str:
     uids = {pod.uid for pod in known}
     for pod in present:
         if pod.uid not in uids and not pod.is_daemon and not pod.is_mirror:
-            raise DrainError(f"pod {pod.key} was scheduled to it in the meantime")
+            return f"pod {pod.key} was scheduled to it in the meantime"
+    return ""

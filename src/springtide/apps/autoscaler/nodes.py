@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from itertools import islice
 from typing import Final
 
 import msgspec
@@ -12,7 +13,9 @@ from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
     check_devices,
     extended_resources,
+    has_lost_devices,
     is_initialized,
+    unexpected_taint,
 )
 from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, NodeStatus
 from springtide.engine.profiles.node_status import unix_s
@@ -21,6 +24,8 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.device_profiles import profile_of
+from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
+from springtide.model.accelerators import accelerator_family
 from springtide.model.device_profile import DeviceProfile, OnMismatch
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.node_group import NodeGroup
@@ -29,11 +34,13 @@ from springtide.model.resource_slices import ResourceSlice
 from springtide.state.cache import ClusterCache
 
 MISMATCH: Final = "deviceProfileMismatch"
+UNEXPECTED_TAINT: Final = "unexpectedTaint"
 SAMPLES_MAX: Final = 8
 """A template is built from at most this many nodes of its group."""
+UNEXPECTED_TAINT_S: Final = 300.0
+"""A taint that the template lacks is taken for a startup taint until an empty node is this old."""
 
 _CONFIGURABLE: Final = (
-    "price",
     "priority",
     "template",
     "profile",
@@ -44,8 +51,8 @@ _CONFIGURABLE: Final = (
 )
 
 
-class DeviceProblem(msgspec.Struct, frozen=True, kw_only=True):
-    """A new node lacks the expected devices. If that `is_fatal`, its scale-up has failed."""
+class StartupProblem(msgspec.Struct, frozen=True, kw_only=True):
+    """A new node differs from its template. If that `is_fatal`, its scale-up has failed."""
 
     node: Node
     group: str
@@ -67,7 +74,7 @@ class NodeTracker:
         self._failed: set[str] = set()
         self._learned: dict[str, tuple[object, NodeTemplate]] = {}
 
-    def update(self, groups: Sequence[ProviderGroup], now_s: float) -> list[DeviceProblem]:
+    def update(self, groups: Sequence[ProviderGroup], now_s: float) -> list[StartupProblem]:
         """Classify the nodes in the cache, and return the problems that are new."""
         cache = self._cache
         if self._inputs == (cache.version, groups) and not self._new:
@@ -102,8 +109,8 @@ class NodeTracker:
                 node.labels.get(key, value) == value or key == HOSTNAME_LABEL
                 for key, value in (template.labels.items() if template else ())
             )
-            if (is_alike or tail in {name, _last_segment(node.provider_id)}) and not all(
-                pod.is_daemon or pod.is_mirror for pod in self._cache.pods_on(name)
+            if (is_alike or tail in {name, _last_segment(node.provider_id)}) and self._is_used(
+                name
             ):
                 return node
         return None
@@ -144,18 +151,27 @@ class NodeTracker:
             origin = group.template, group.profile, objects.profiles
             if each.name in self._learned and self._learned[each.name][0] != origin:
                 del self._learned[each.name]
-            own = [
+            usable = (
                 node
                 for node in ready[each.name]
                 if node.uid in self._verified
                 and not node.is_unschedulable
                 and not _is_leaving(node)
-            ]
-            if own:
+                and not has_lost_devices(node, self._cache.families)
+            )
+            if own := list(islice(usable, SAMPLES_MAX)):
                 origins[each.name] = origin
             elif group.template is None:
-                own = sorted(ready[each.name], key=lambda node: node.created)
-            own = own[:SAMPLES_MAX]
+                own = sorted(ready[each.name], key=lambda node: node.created)[:SAMPLES_MAX]
+            else:
+                # A description may lack the HAMi devices that an impaired node still shows.
+                own = [
+                    node
+                    for node in ready[each.name]
+                    if node.uid in self._verified
+                    and self._cache.registered[node.name]
+                    and _has_accelerators(node)
+                ][:SAMPLES_MAX]
             samples += own
             described.append(replace(group, node_names=frozenset(node.name for node in own)))
         self.groups = {}
@@ -170,13 +186,15 @@ class NodeTracker:
     def _configure(self, group: NodeGroup, entry: NodeGroup | None) -> NodeGroup:
         """Apply the NodeGroups entry of the same name. The provider decides membership and sizes."""
         overrides = {name: value for name in _CONFIGURABLE if (value := getattr(entry, name, None))}
+        if entry is not None and entry.price is not None:
+            overrides["price"] = entry.price
         group = replace(group, selector=None, provider_id_pattern="", **overrides)
-        ignored = (*self._settings.startup_taints, *self._settings.status_taints)
+        ignored = (*TRANSIENT_TAINTS, *self._settings.startup_taints, *self._settings.status_taints)
         return replace(group, ignored_taints=(*group.ignored_taints, *ignored))
 
     def _verify(
         self, node: Node, group: str, slices: Sequence[ResourceSlice], now_s: float
-    ) -> DeviceProblem | None:
+    ) -> StartupProblem | None:
         cache, sized, status = self._cache, self.groups[group], self.statuses[node.name]
         registered = cache.registered[node.name]
         deadline_s = status.created_s + self._settings.registry.startup_s
@@ -185,7 +203,7 @@ class NodeTracker:
         is_new = node.uid in self._new
         # A node that started before this process did is accepted with any devices.
         is_accepted = not (is_new or node.uid in self._failed) and bool(
-            registered or slices or extended_resources(node)
+            registered or slices or _has_accelerators(node)
         )
         check, profile = DeviceCheck(), None
         if not is_accepted and isinstance(sized.template, NodeTemplate):
@@ -201,13 +219,19 @@ class NodeTracker:
             )
         if profile is not None and (ready_s := unix_s(node.ready_since)):
             deadline_s = min(deadline_s, ready_s + profile.registration_timeout_s)
-        if check.missing and is_new and now_s < deadline_s:
-            self.statuses[node.name] = replace(status, is_ready=False, awaits=check.missing)
+        taint = self._taint_problem(node, sized) if is_new else ""
+        awaits = check.missing or (taint if now_s < status.created_s + UNEXPECTED_TAINT_S else "")
+        if awaits and is_new and now_s < deadline_s:
+            self.statuses[node.name] = replace(status, is_ready=False, awaits=awaits)
             return None
         self._new.discard(node.uid)
         quarantines = profile is not None and profile.on_mismatch is OnMismatch.QUARANTINE
         is_fatal = bool(check.missing or (check.mismatch and quarantines))
         (self._failed if is_fatal else self._verified).add(node.uid)
+        if taint and not is_fatal:
+            message = f"Node {node.name} of group {group} is unused: {taint}. Declare the taint."
+            failure = ScaleUpFailure(code=UNEXPECTED_TAINT, message=message)
+            return StartupProblem(node=node, group=group, failure=failure, is_fatal=True)
         if not is_new or check == DeviceCheck():
             return None
         failure = ScaleUpFailure(
@@ -215,7 +239,21 @@ class NodeTracker:
             message=f"Node {node.name} of group {group}: {check.missing or check.mismatch}. "
             "Check its driver and device plugin, and the group's device profile.",
         )
-        return DeviceProblem(node=node, group=group, failure=failure, is_fatal=is_fatal)
+        return StartupProblem(node=node, group=group, failure=failure, is_fatal=is_fatal)
+
+    def _taint_problem(self, node: Node, sized: SizedGroup) -> str:
+        """Describe an undeclared startup taint, which would cause a scale-up for each new node."""
+        if self._is_used(node.name) or not isinstance(sized.template, NodeTemplate):
+            return ""
+        key = unexpected_taint(node, sized.template)
+        return key and f"its taint {key} is neither in the template nor a --startup-taint"
+
+    def _is_used(self, name: str) -> bool:
+        return not all(pod.is_daemon or pod.is_mirror for pod in self._cache.pods_on(name))
+
+
+def _has_accelerators(node: Node) -> bool:
+    return any(map(accelerator_family, extended_resources(node)))
 
 
 def _is_leaving(node: Node) -> bool:

@@ -14,7 +14,7 @@ from springtide.base.taints import Taint
 from springtide.edge.cluster import ClusterError, ConflictError, NotFoundError, node_ref
 from springtide.edge.json_log import log_exception
 from springtide.engine.scaledown import NodeRemoval, ScaleDownPlanner
-from springtide.engine.scaledown.eligibility import DELETION_TAINT, DISABLED_ANNOTATION
+from springtide.engine.scaledown.eligibility import DELETION_TAINT
 from springtide.model.node_group import NodeGroup
 
 CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"
@@ -59,11 +59,8 @@ class ScaleDownActuator:
         own = [name for name, each in self.drains.items() if each.removal.group == group.name]
         done: list[NodeDrain] = []
         for name in (name for name in own if self._tasks[name].done()):
-            error = self._tasks[name].result()
-            node = self._context.informers.cache.nodes[name]
-            if node.annotations.get(DISABLED_ANNOTATION) == "true":
-                error = "scale-down was disabled for it"
-            elif len(done) >= spare:
+            error = self._tasks[name].result() or self.drains[name].late_obstacle()
+            if len(done) >= spare:
                 error = error or "its group has reached the minimum size"
             if error and group.is_zero_or_max:
                 self.abort(own, f"{name}: {error}")

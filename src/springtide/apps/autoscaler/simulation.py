@@ -4,7 +4,7 @@ Both run on the cache's ledger and leave it unchanged. The only I/O is calls of 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from math import inf
 from typing import Final
@@ -31,6 +31,7 @@ from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
@@ -279,11 +280,7 @@ class Simulator:
         """Count extender calls, and log each problem once while it lasts."""
         metrics = self._context.metrics
         warnings = {f"{each.object}: {each.message}" for each in state.problems}
-        provided = {each.group.name for each in state.picture.groups}
-        if not provided:
-            warnings.add("The provider has no node groups. Check --nodes and the discovery flag.")
-        for name in {each.name for each in self._cache.objects.groups} - provided:
-            warnings.add(f"The NodeGroups entry {name} is unused: the provider has no such group.")
+        warnings.update(_group_warnings(state.picture.groups, self._cache.objects.groups))
         for each in state.heard.account().reports if self._cache.objects.scheduler else ():
             if each.treatment == "Called":
                 metrics.extender_calls.labels(each.extender).inc(each.calls)
@@ -298,6 +295,20 @@ class Simulator:
         for message in sorted(warnings - self._warnings):
             self._context.log("configuration", level="warning", message=message)
         self._warnings = warnings
+
+
+def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) -> Iterator[str]:
+    provided = {each.group.name: each.group for each in groups}
+    if not provided:
+        yield "The provider has no node groups. Check --nodes and the discovery flag."
+    for entry in entries:
+        if (group := provided.get(entry.name)) is None:
+            yield f"The NodeGroups entry {entry.name} is unused: the provider has no such group."
+        elif entry.max_size < group.max_size or entry.min_size > group.min_size:
+            yield (
+                f"minSize and maxSize of the NodeGroups entry {entry.name} are not enforced: the "
+                f"provider allows {group.min_size} to {group.max_size} nodes. Set the limits there."
+            )
 
 
 def _due_s(pod: Pod, delay_s: float) -> float:

@@ -12,9 +12,10 @@ from msgspec.structs import replace
 
 from springtide.apps.groups import assumptions
 from springtide.apps.groups.membership import DiscoveredPool, assign_nodes, exact_selector
-from springtide.apps.groups.variants import TRANSIENT_TAINTS, Variant, homogeneity, running_variants
+from springtide.apps.groups.variants import Variant, homogeneity, running_variants
 from springtide.base.suggestions import closest_match
 from springtide.engine.scaleup.quotas import NODES
+from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.problem import InputProblem

@@ -2,29 +2,18 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
-from typing import Final
 
 import msgspec
 
 from springtide.apps.groups.membership import DiscoveredPool
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.devices.family import DeviceFamily
-from springtide.engine.templates.sanitize import sanitize_node
+from springtide.engine.templates.sanitize import TRANSIENT_TAINTS, sanitize_node
 from springtide.model.device import Inventory
 from springtide.model.device_profile import Homogeneity
 from springtide.model.node import Node
 from springtide.model.node_labels import ARCH, GPU_PRODUCT, VARIANT_LABELS
 from springtide.wire.config.nodegroups import TemplateEntry
-
-TRANSIENT_TAINTS: Final = (
-    "karpenter.sh/disrupted",
-    "karpenter.sh/disruption",
-    "karpenter.sh/unregistered",
-    "ebs.csi.aws.com/agent-not-ready",
-    "efs.csi.aws.com/agent-not-ready",
-    "node.cilium.io/agent-not-ready",
-)
-"""Taints of starting and terminating nodes, beyond those that Cluster Autoscaler ignores."""
 
 
 class Variant(msgspec.Struct, frozen=True, kw_only=True):

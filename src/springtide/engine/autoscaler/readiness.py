@@ -18,6 +18,8 @@ from springtide.engine.profiles.comparison import (
 from springtide.engine.profiles.node_status import expected_devices
 from springtide.engine.scheduler.dra.node_copy import are_complete
 from springtide.engine.templates.builder import NodeTemplate, is_node_ready
+from springtide.engine.templates.sanitize import STARTUP_TAINTS, sanitize_node
+from springtide.model.accelerators import accelerator_family
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.node import Node
 from springtide.model.resource_slices import ResourceSlice
@@ -26,8 +28,7 @@ _STARTUP_TAINT_PREFIXES: Final = (
     "startup-taint.cluster-autoscaler.kubernetes.io/",
     "ignore-taint.cluster-autoscaler.kubernetes.io/",
     "node.cloudprovider.kubernetes.io/uninitialized",
-    "node.cluster.x-k8s.io/uninitialized",
-    "karpenter.sh/unregistered",
+    *STARTUP_TAINTS,
 )
 
 
@@ -49,6 +50,24 @@ def is_initialized(node: Node, startup_taints: Collection[str]) -> bool:
             for each in node.taints
         )
     )
+
+
+def unexpected_taint(node: Node, template: NodeTemplate) -> str:
+    """Return the key of a taint that keeps pods off a node but not off its template, if any."""
+    expected = {each.key for each in template.node.taints}
+    taints = sanitize_node(node, "", ignored_taints=template.group.ignored_taints).taints
+    keys = {each.key for each in taints if each.effect != "PreferNoSchedule"}
+    return min(keys - expected, default="")
+
+
+def has_lost_devices(node: Node, families: Mapping[str, DeviceFamily]) -> bool:
+    """Return whether the kubelet counts unhealthy devices, or none where it once counted some."""
+    counts = {each.count for family in families.values() for each in family.registrations()}
+    healthy, total = (
+        [amount.nano for name, amount in resources if name in counts or accelerator_family(name)]
+        for resources in (node.allocatable, node.capacity)
+    )
+    return bool(total) and sum(healthy) < max(sum(total), 1)
 
 
 def extended_resources(node: Node) -> set[str]:

@@ -43,7 +43,7 @@ class NodeState(StrEnum):
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A registered node. `awaits` names the devices that a node which is not ready still lacks."""
+    """A registered node. `awaits` describes what a node that is not ready is waiting for."""
 
     name: str
     provider_id: str

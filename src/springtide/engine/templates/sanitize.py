@@ -38,6 +38,24 @@ REMOVED_TAINT_PREFIXES = (
     "ignore-taint.cluster-autoscaler.kubernetes.io/",
 )
 
+STARTUP_TAINTS = (
+    "karpenter.sh/unregistered",
+    "node.cluster.x-k8s.io/uninitialized",
+    "node.cilium.io/agent-not-ready",
+    "ebs.csi.aws.com/agent-not-ready",
+    "efs.csi.aws.com/agent-not-ready",
+)
+TRANSIENT_TAINTS = (
+    *STARTUP_TAINTS,
+    "karpenter.sh/disrupted",
+    "karpenter.sh/disruption",
+    "node.kubernetes.io/out-of-service",
+    "aws-node-termination-handler/spot-itn",
+    "aws-node-termination-handler/rebalance-recommendation",
+    "aws-node-termination-handler/scheduled-maintenance",
+    "aws-node-termination-handler/asg-lifecycle-termination",
+)
+"""Taints of starting and terminating nodes, beyond those that Cluster Autoscaler ignores."""
 
 MIRRORED_LABELS = (
     ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type"),

@@ -1,0 +1,95 @@
+"""What add-ons, device plugins and the cloud do to a node must not mislead the controller."""
+
+import asyncio
+
+import pytest
+
+from tests.support.builders.gpu_clusters import GPU, hami_node, plain_node, stored
+from tests.support.fakes.cloud import Pool
+from tests.support.harness.autoscaler import (
+    NODE_KIND,
+    POD_KIND,
+    UNSCHEDULABLE,
+    AutoscaledCluster,
+    in_virtual_time,
+)
+
+
+def tainted(key):
+    return {"spec": {"taints": [{"key": key, "effect": "NoSchedule"}]}}
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        pytest.param(tainted("aws-node-termination-handler/spot-itn"), id="spot"),
+        pytest.param(tainted("karpenter.sh/disrupted"), id="karpenter"),
+        pytest.param(hami_node("a-1", 1, is_down=True), id="plugin-stopped"),
+        pytest.param({"status": {"allocatable": {GPU: "0"}}}, id="unhealthy"),
+    ],
+)
+@in_virtual_time
+async def test_a_group_scales_from_zero_whatever_happened_to_its_last_node(change):
+    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
+    cluster.documents = []
+    cluster.start()
+    await cluster.run(40)
+    cluster.store.merge(NODE_KIND, "", "a-1", change)
+    await cluster.run(700)
+
+    cluster.deploy("web", 1)
+    await cluster.run(10)
+
+    assert cluster.cloud.calls == [("a", -1), ("a", 1)]
+
+
+@in_virtual_time
+async def test_an_old_node_that_never_got_its_driver_is_no_template():
+    def without_driver(name, _cards):
+        return plain_node(name, {"vpc.amazonaws.com/pod-eni": 9})
+
+    cluster = AutoscaledCluster(a=Pool(target=1, registered_node=without_driver))
+    cluster.documents[0]["groups"][0]["template"]["capacity"][GPU] = "1"
+    del cluster.documents[1]
+    await cluster.run(1000)
+    pod = stored("web", {GPU: 1}) | {"status": {"conditions": [UNSCHEDULABLE]}}
+    cluster.store.create(POD_KIND, "default", pod)
+    cluster.start()
+
+    await asyncio.sleep(10)
+
+    assert cluster.cloud.calls == [("a", 1)]
+
+
+@pytest.mark.parametrize(
+    ("add_on", "codes"), [("node.cilium.io", []), ("example.com", ["unexpectedTaint"])]
+)
+@in_virtual_time
+async def test_the_startup_taint_of_an_add_on_causes_no_second_scale_up(add_on, codes):
+    def starting(name, cards):
+        return hami_node(name, cards) | tainted(f"{add_on}/agent-not-ready")
+
+    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
+    await cluster.run(5)
+    cluster.cloud.pools["a"].registered_node = starting
+    cluster.deploy("web", 2, 20000)
+    cluster.start()
+
+    await cluster.run(400)
+
+    assert cluster.cloud.calls == [("a", 1)]
+    assert [each.error_code for each in cluster.status.backoffs.values()] == codes
+
+
+@in_virtual_time
+async def test_a_node_with_an_unhealthy_card_is_better_than_no_profile():
+    cluster = AutoscaledCluster(a=Pool(target=1, cards=2, boot_s=0, driver_s=0))
+    del cluster.documents[1]
+    await cluster.run(5)
+    cluster.store.merge(NODE_KIND, "", "a-1", {"status": {"allocatable": {GPU: "10"}}})
+    cluster.deploy("web", 3, 20000)
+    cluster.start()
+
+    await cluster.run(10)
+
+    assert cluster.cloud.calls == [("a", 1)]
