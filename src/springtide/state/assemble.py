@@ -70,7 +70,7 @@ def assemble(
                 pod,
                 row,
                 shares=shares_of(ledger, pod, row, families, problems),
-                presence=_presence(pod, read_keys, with_preferences=with_preferences),
+                presence=presence_of(pod, read_keys, with_preferences=with_preferences),
                 charges=charges_of(pod, families, quotas=ledger.quotas),
             )
             for pod, place in placed
@@ -120,7 +120,7 @@ def assemble(
     )
 
 
-def _presence(
+def presence_of(
     pod: Pod, keys: frozenset[str] | None, *, with_preferences: bool
 ) -> IndexedPod | None:
     if with_preferences:

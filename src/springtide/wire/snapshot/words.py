@@ -18,7 +18,7 @@ WELL_KNOWN: Final = workloads.NAMES | word_set("""
     system-cluster-critical default-scheduler hami-scheduler volcano scheduler-plugins-scheduler
     linux windows amd64 arm64 ppc64le s390x riscv64 virtual-kubelet
     true false True False TRUE FALSE on off yes no ignore success failed allocating on-completion
-    binpack spread numa mutex topology-aware hami-core mig mps rbd
+    binpack spread numa mutex topology-aware hami-core mig mps rbd root
     online offline best-effort fixed-share burst-share die card
     filter prioritize bind preempt string int bool version metadata.name * 0.0.0.0 :: 127.0.0.1 ::1
     gpu.nvidia.com mig.nvidia.com gpu.amd.com gpu.intel.com resource.kubernetes.io
@@ -39,7 +39,7 @@ API_WORDS: Final = word_set("""
     Immediate WaitForFirstConsumer All ExactCount BestEffort NotBestEffort CrossNamespacePodAffinity
     LeastAllocated MostAllocated RequestedToCapacityRatio System List Coscheduling GangScheduling
     EBSLimits GCEPDLimits AzureDiskLimits CinderLimits SelectorSpread
-    Valid Verified Degraded Accepted Mismatch Indexed NonIndexed OrderedReady Parallel
+    Valid Verified Degraded Accepted Mismatch Indexed NonIndexed OrderedReady Parallel Open Closed
     ConfigMap CronJob NodeGroups DeviceProfile KubeSchedulerConfiguration hard soft force disable
 """)
 """Kept as the values of API fields, in addition to the kinds and enumerations of the decoders."""
