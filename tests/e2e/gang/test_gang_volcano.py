@@ -7,6 +7,7 @@ import pytest
 from tests.e2e.support.bulk import NODE_GRACE_S
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.npu_cluster import CONFIG, POLICIES, QUEUES, NpuCluster, install_crd
+from tests.e2e.support.rbac import grant
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -20,7 +21,11 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def plane(planes):
-    return planes(PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S))
+    users = {"sidecar": "sidecar-token,system:serviceaccount:volcano-system:volcano-scheduler,6"}
+    found = planes(PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S, users=users))
+    found.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
+    grant(found, CONFIG.with_name("volcano-rbac.yaml"))
+    return found
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +37,7 @@ def shared(plane, tmp_path_factory):
     ):
         install_crd(plane, f"{group}.volcano.sh/v1alpha1", kind, scope="Cluster")
     with NpuCluster(plane, scheduler_name="volcano").kubelets() as found:
-        found.start("sidecar", "volcano", "--namespace=kube-system")
+        found.start("sidecar", "volcano", kubeconfig=plane.kubeconfig("sidecar"))
         folder = tmp_path_factory.mktemp("volcano")
         config = folder / CONFIG.name
         config.write_text(CONFIG.read_text().replace("8087", str(found.ports["sidecar"])))
@@ -53,6 +58,7 @@ def shared(plane, tmp_path_factory):
                 f"{QUEUES}/{queue['metadata']['name']}/status", {"status": {"state": "Open"}}
             )
         yield found
+        assert "forbidden" not in plane.processes.log("sidecar").read_text()
 
 
 @pytest.fixture

@@ -26,7 +26,9 @@ class GangMetrics:
         self._bound = counter("bound_pods", "Pods that were bound as planned.")
         self._returns = counter("returns", "Ranks that returned to their previous node.")
         self._misses = counter("return_misses", "Ranks that went to another node.", "reason")
-        self._evictions = counter("evictions", "Pods evicted or deleted.", "reason")
+        self._evictions = counter(
+            "evictions", "Pods that this process evicted or deleted.", "reason"
+        )
         for miss in MissReason:
             self._misses.labels(miss)
         for reason in EvictionReason:

@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 
 from springtide.model.npu import ASCEND_910
+from springtide.state.informers import watched_resources
+from springtide.wire import yaml
 from tests.support.harness.autoscaler import in_virtual_time
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import PLACES, LiveGangs
@@ -180,6 +182,20 @@ async def test_r50_the_sidecar_of_a_silent_volcano_does_nothing():
         await sleep(65)
         assert await live.post("prioritize", {"task": task(live, "job-0")}) == 503
         assert live.store.version == version
+
+
+def test_the_example_role_allows_every_watch():
+    path = RECORDED.parents[2] / "examples" / "shared-cluster" / "volcano-rbac.yaml"
+    rules = yaml.load_documents(path.read_bytes(), path.name)[0].value["rules"]
+
+    allowed = {
+        (rule["apiGroups"][0], name)
+        for rule in rules
+        if "watch" in rule["verbs"]
+        for name in rule["resources"]
+    }
+
+    assert allowed == {(each.group, each.plural) for each in watched_resources()}
 
 
 @in_virtual_time
