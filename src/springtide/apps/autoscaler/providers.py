@@ -260,6 +260,8 @@ def _configure_placeholder(settings: ProviderSettings, files: DecodedInput) -> _
     config, origin = _read_config(settings, PlaceholderConfig)
     if not config.image:
         raise origin.fault(("image",), "is empty; name a pause image or remove the field.")
+    if config.priority_class_name and not is_subdomain(config.priority_class_name):
+        raise origin.fault(("priorityClassName",), "is invalid; use the name of a PriorityClass.")
     groups = _companion_groups(settings, files)
 
     async def start(session: _Session) -> NodeGroupProvider:

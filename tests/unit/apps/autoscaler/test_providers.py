@@ -52,6 +52,7 @@ def test_bad_flags_and_groups_are_rejected_with_the_remedy(name, given, message)
         ("externalgrpc", "address: localhost:1\ngrpc_timeout: 0s", "line 2: grpc_timeout"),
         ("kwok", "registrationDelay: -1s", "such as 5s"),
         ("kwok", "groups: {l40: {}}", "no such group"),
+        ("placeholder", "priorityClassName: Very Low", "line 1: priorityClassName"),
         ("placeholder", "imag: pause", 'did you mean "image"'),
         ("placeholder", "image: a\n---\nimage: b", "found 2"),
     ],
