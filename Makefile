@@ -7,6 +7,8 @@ ARGS ?=
 JOBS ?= auto
 E2E_JOBS ?= 2
 MATRIX ?= 1.30 1.34
+IMAGE ?= springtide
+BUILDER ?= $(shell command -v docker || command -v podman || command -v buildah)
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/springtide
 
 BIN := $(VENV)/bin
@@ -108,13 +110,22 @@ schema: setup ## Regenerate the JSON Schemas and OpenAPI documents in docs/schem
 crds: setup ## Regenerate deploy/crds
 	$(BIN)/python tools/crd.py > deploy/crds/deviceprofiles.springtide.io.yaml
 
+.PHONY: chart
+chart: kubectl ## Regenerate the chart's schema and data files, and the plain manifests in deploy
+	$(BIN)/python -m tools.chart
+
+.PHONY: image
+image: ## Build the container image (IMAGE=name:tag; BASE=image replaces the base)
+	$(or $(BUILDER),$(error Install docker, podman or buildah)) build --tag $(IMAGE) \
+		$(if $(BASE),--build-arg BASE=$(BASE)) $(ARGS) .
+
 .PHONY: pages
 pages: setup ## Regenerate the index, the CLI, configuration and metrics references and the requirements page
 	$(BIN)/python -m tools.pages
 	$(BIN)/python tools/requirements.py
 
 .PHONY: kubectl
-kubectl: setup ## Download kubectl for the plugin tests into the user's cache
+kubectl: setup ## Download kubectl and helm for the tests into the user's cache
 	@$(BIN)/python tools/kubectl.py
 
 .PHONY: controlplane
@@ -146,6 +157,8 @@ lock: setup ## Compile requirements/*.txt from pyproject.toml (ARGS=--upgrade ta
 	$(COMPILE) --group build --output-file requirements/build.txt $(ARGS)
 	$(COMPILE) pyproject.toml --output-file requirements/run.txt $(ARGS)
 	$(COMPILE) pyproject.toml --group dev --output-file requirements/dev.txt $(ARGS)
+	$(COMPILE) pyproject.toml --extra aws --extra grpc --constraint requirements/dev.txt \
+		--output-file requirements/image.txt $(ARGS)
 
 .PHONY: clean
 clean: ## Remove the environment, caches and results

@@ -1,6 +1,7 @@
 """Reads a live cluster, mapping errors to exit codes and gaps to notes."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 from springtide.base.progress import ProgressReporter
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
@@ -22,10 +23,17 @@ def read(
     onlooker.progress.begin("Reading the cluster")
     progress = _KindProgress(len(resources), onlooker.progress)
     backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))
-    try:
+    with translate_errors():
         return kube.dump_cluster(
             access, resources, patience=backoff, progress=progress, tell=onlooker.tell
         )
+
+
+@contextmanager
+def translate_errors() -> Iterator[None]:
+    """Raise cluster errors as `CommandError` with their exit code."""
+    try:
+        yield
     except kube.KubeconfigError as error:
         raise CommandError(str(error), USAGE) from error
     except kube.ForbiddenError as error:

@@ -17,6 +17,7 @@ from springtide.base.errors import SpringtideError
 from springtide.cli.bench.command import bench
 from springtide.cli.completion.command import completion
 from springtide.cli.demo import demo
+from springtide.cli.doctor.command import doctor
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.extender.command import extender
 from springtide.cli.groups.command import groups
@@ -66,6 +67,7 @@ springtide.add_command(extender)
 springtide.add_command(replicas)
 springtide.add_command(bench)
 springtide.add_command(demo)
+springtide.add_command(doctor)
 springtide.add_command(completion)
 
 

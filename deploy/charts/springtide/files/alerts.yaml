@@ -1,0 +1,71 @@
+# Prometheus rules. Each alert has an entry in docs/guides/monitoring.md.
+groups:
+  - name: springtide
+    rules:
+      - alert: SpringtideDown
+        expr: max by (job) (up{job=~"springtide-.+"}) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No replica of {{ $labels.job }} can be scraped.
+      - alert: SpringtideDeviceOvercommitted
+        expr: max by (node, device_uuid) (hami_node_gpu_memory_allocated_ratio) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Pods hold more memory than {{ $labels.device_uuid }} on {{ $labels.node }} has.
+      - alert: SpringtideBindsFailing
+        expr: >-
+          sum(rate(springtide_extender_binds_total{outcome="failed"}[10m]))
+          / sum(rate(springtide_extender_binds_total[10m])) > 0.2
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 20% of the binds of device pods fail.
+      - alert: SpringtideReservationsLeaked
+        expr: max(springtide_extender_reservations_leaked) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Devices are reserved for pods that no longer exist.
+  - name: springtide-extender
+    rules:
+      - alert: SpringtideExtenderNoLeader
+        expr: absent(springtide_extender_leading * springtide_extender_ready == 1)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The extender has no ready leader, so device pods are not scheduled.
+  - name: springtide-simulation
+    rules:
+      - alert: SpringtideSimulationOverloaded
+        expr: >-
+          sum(rate(springtide_simulation_requests_total{outcome=~"Overloaded|DeadlineExceeded"}[10m]))
+          / sum(rate(springtide_simulation_requests_total[10m])) > 0.05
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 5% of the simulation requests are shed or time out.
+  - name: springtide-autoscaler
+    rules:
+      - alert: SpringtideAutoscalerStalled
+        expr: >-
+          absent(changes(cluster_autoscaler_last_activity{job="springtide-autoscaler", activity="autoscaling"}[5m]) > 0)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The autoscaler completes no loop.
+      - alert: SpringtideScaleUpFailing
+        expr: max by (node_group) (cluster_autoscaler_node_group_backoff_status{job="springtide-autoscaler"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Scale-ups of {{ $labels.node_group }} keep failing.
+  - name: springtide-gang
+    rules:
+      - alert: SpringtideGangNoLeader
+        expr: absent(springtide_gang_leader == 1)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The gang scheduler has no leader, so gangs are not scheduled.

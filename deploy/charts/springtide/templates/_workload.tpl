@@ -1,0 +1,142 @@
+{{/* A Deployment with its Service and PodDisruptionBudget. Takes the root context, a component and its arguments. */}}
+{{- define "springtide.workload" -}}
+{{- $root := index . 0 }}
+{{- $args := index . 2 }}
+{{- with index . 1 -}}
+{{- $configuration := include (print (dir $root.Template.Name) "/configuration.yaml") $root -}}
+apiVersion: apps/v1
+kind: Deployment
+{{ include "springtide.metadata" . }}
+spec:
+  replicas: {{ .replicas }}
+  selector:
+    matchLabels:
+      {{- include "springtide.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- /* The webhook must never block the pods that serve it. */}}
+        {{- merge (include "springtide.labels" . | fromYaml) (dict "hami.io/webhook" "ignore") .podLabels | toYaml | nindent 8 }}
+      annotations:
+        {{- merge (dict "checksum/config" (sha256sum $configuration)) .podAnnotations | toYaml | nindent 8 }}
+    spec:
+      serviceAccountName: {{ .name }}
+      terminationGracePeriodSeconds: 40
+      {{- range $key, $value := pick . "priorityClassName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
+      {{- if $value }}{{ dict $key $value | toYaml | nindent 6 }}{{ end }}
+      {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: {{ .name }}}
+      securityContext:
+        {{- toYaml .podSecurityContext | nindent 8 }}
+      containers:
+        - name: {{ .container }}
+          image: {{ quote .image }}
+          imagePullPolicy: {{ .pullPolicy }}
+          args: {{ toJson $args }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            {{- with .env }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            {{- with .httpsPort }}
+            - {name: https, containerPort: {{ . }}}
+            {{- end }}
+            - {name: metrics, containerPort: {{ .metricsPort }}}
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 9
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          {{- include "springtide.containerSettings" . | nindent 10 }}
+          volumeMounts:
+            - {name: config, mountPath: /config}
+            - {name: tmp, mountPath: /tmp}
+            {{- if .httpsPort }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- if .clientCASecret }}
+            - {name: clients, mountPath: /clients, readOnly: true}
+            {{- end }}
+            {{- with .extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+        {{- with .kubeScheduler }}
+        {{- /* Managed clusters report versions such as v1.33.1-eks-5d4a308, which are not image tags. */}}
+        {{- $tag := .image.tag | default (regexFind "^v[0-9.]+" $root.Capabilities.KubeVersion.Version) }}
+        - name: kube-scheduler
+          # The minor version must match the cluster's.
+          image: {{ printf "%s:%s" .image.repository $tag | quote }}
+          command: [kube-scheduler, --config=/config/scheduler.yaml]
+          livenessProbe:
+            httpGet: {path: /healthz, port: 10259, scheme: HTTPS}
+            timeoutSeconds: 5
+            failureThreshold: 9
+          {{- include "springtide.containerSettings" . | nindent 10 }}
+          volumeMounts:
+            - {name: config, mountPath: /config}
+        {{- end }}
+      volumes:
+        - name: config
+          configMap: {name: {{ .name }}}
+        - name: tmp
+          emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        {{- if .httpsPort }}
+        - name: tls
+          secret: {secretName: {{ .name }}-tls}
+        {{- end }}
+        {{- with .clientCASecret }}
+        - name: clients
+          secret:
+            secretName: {{ quote . }}
+            items: [{key: ca.crt, path: ca.crt}]
+        {{- end }}
+        {{- with .extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+{{- if .httpsPort }}
+---
+apiVersion: v1
+kind: Service
+{{ include "springtide.metadata" . }}
+spec:
+  selector:
+    app.kubernetes.io/name: {{ .name }}
+    {{- if eq .container "extender" }}
+    hami.io/scheduler-role: leader
+    {{- end }}
+  {{- if eq .container "simulation" }}
+  # Sessions are local to a replica.
+  sessionAffinity: ClientIP
+  {{- end }}
+  ports:
+    - {name: https, port: {{ .servicePort }}, targetPort: https}
+    - {name: metrics, port: {{ .metricsPort }}, targetPort: metrics}
+{{- end }}
+{{- if gt (int .replicas) 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "springtide.metadata" . }}
+spec:
+  minAvailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {app.kubernetes.io/name: {{ .name }}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "springtide.containerSettings" -}}
+resources:
+  {{- toYaml .resources | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}

@@ -1,0 +1,17 @@
+{{- with (include "springtide.components" . | fromYaml).autoscaler }}
+{{- $flags := dict
+  "cloud-provider" (required "autoscaler.cloudProvider is required" .cloudProvider)
+  "namespace" .namespace
+  "address" (print ":" .metricsPort)
+}}
+{{- if .groups }}{{ $_ := set $flags "filename" "/config/groups.yaml" }}{{ end }}
+{{- with $.Values.extender.config.nodeSchedulerPolicy }}{{ $_ := set $flags "node-policy" . }}{{ end }}
+{{- with $.Values.extender.config.gpuSchedulerPolicy }}{{ $_ := set $flags "device-policy" . }}{{ end }}
+{{- $args := list "autoscaler" }}
+{{- range $flag, $value := mergeOverwrite $flags .flags }}
+  {{- range kindIs "slice" $value | ternary $value (list $value) }}
+    {{- $args = append $args (printf "--%s=%s" $flag (kindIs "string" . | ternary . (toJson .))) }}
+  {{- end }}
+{{- end }}
+{{ include "springtide.workload" (list $ . $args) }}
+{{- end }}

@@ -1,0 +1,35 @@
+{{- with (include "springtide.components" . | fromYaml).autoscaler }}
+{{- $isCompanion := has .cloudProvider (list "karpenter" "placeholder") }}
+{{- $status := get .flags "status-config-map-name" | default ($isCompanion | ternary "springtide-autoscaler-status" "cluster-autoscaler-status") }}
+{{ include "springtide.clusterRole" . }}
+  {{- include "springtide.watchRules" $ }}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [create, patch]}
+  {{- if not $isCompanion }}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  {{- end }}
+  {{- if .flags.optimize }}
+  - {apiGroups: [""], resources: [pods], verbs: [patch]}
+  {{- end }}
+  {{- if eq .cloudProvider "clusterapi" }}
+  - {apiGroups: [cluster.x-k8s.io], resources: [machinedeployments, machinepools], verbs: [get, list]}
+  - {apiGroups: [cluster.x-k8s.io], resources: [machinedeployments/scale, machinepools/scale], verbs: [patch]}
+  - {apiGroups: [cluster.x-k8s.io], resources: [machines], verbs: [list, patch]}
+  # The kind of a machine template depends on the infrastructure provider.
+  - {apiGroups: [infrastructure.cluster.x-k8s.io], resources: ["*"], verbs: [get]}
+  {{- else if eq .cloudProvider "karpenter" }}
+  - {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
+  - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [list, create, delete]}
+  {{- else if eq .cloudProvider "kwok" }}
+  - {apiGroups: [""], resources: [nodes], verbs: [create, delete]}
+  - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [get, patch]}
+  {{- end }}
+{{ include "springtide.role" (list . "") }}
+  {{- include "springtide.leaseRules" .name | nindent 2 }}
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ quote $status }}], verbs: [get, patch]}
+  {{- if eq .cloudProvider "placeholder" }}
+  - {apiGroups: [""], resources: [pods], verbs: [create, delete]}
+  {{- end }}
+{{- end }}

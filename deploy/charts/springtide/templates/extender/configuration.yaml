@@ -1,0 +1,53 @@
+{{- with (include "springtide.components" . | fromYaml).extender }}
+apiVersion: v1
+kind: ConfigMap
+{{ include "springtide.metadata" . }}
+data:
+  {{- $devices := include "springtide.deviceConfig" $ | fromYaml }}
+  scheduler.yaml: |
+    apiVersion: kubescheduler.config.k8s.io/v1
+    kind: KubeSchedulerConfiguration
+    leaderElection:
+      leaderElect: true
+      resourceName: {{ quote .config.schedulerName }}
+      resourceNamespace: {{ quote .namespace }}
+    # Otherwise, above 100 nodes, the only node with free devices may never reach the extender.
+    percentageOfNodesToScore: 100
+    profiles:
+      - schedulerName: {{ quote .config.schedulerName }}
+    extenders:
+      - urlPrefix: https://127.0.0.1:{{ .httpsPort }}
+        filterVerb: filter
+        preemptVerb: preempt
+        bindVerb: bind
+        {{- if eq (get .config "nodeChoice") "scheduler" }}
+        prioritizeVerb: prioritize
+        weight: 1
+        {{- end }}
+        nodeCacheCapable: true
+        httpTimeout: 30s
+        enableHTTPS: true
+        tlsConfig:
+          insecure: true
+        managedResources:
+          {{- range include "springtide.resourceNames" $devices | splitList " " | compact | uniq }}
+          - {name: {{ quote . }}, ignoredByScheduler: true}
+          {{- end }}
+  extender.yaml: |
+    apiVersion: springtide.io/v1alpha1
+    kind: ExtenderConfiguration
+    {{- include "springtide.listeners" . | nindent 4 }}
+    leaderElection:
+      enabled: true
+      namespace: {{ quote .namespace }}
+      name: {{ quote .config.schedulerName }}
+    deviceConfigFile: /config/device-config.yaml
+    enableAscend: {{ hasKey $devices "vnpus" }}
+    {{- $why := list (printf "system:serviceaccount:%s:springtide-why" .namespace) }}
+    {{- if eq .config.access.mode "restricted" }}
+    {{- $_ := set .config "access" (mergeOverwrite (dict "whyIdentities" $why) .config.access) }}
+    {{- end }}
+    {{- toYaml .config | nindent 4 }}
+  device-config.yaml: |
+    {{- toYaml $devices | nindent 4 }}
+{{- end }}

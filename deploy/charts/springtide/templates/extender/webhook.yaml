@@ -1,0 +1,34 @@
+{{- with (include "springtide.components" . | fromYaml).extender }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: {{ .name }}
+  {{- include "springtide.injectCA" (list $ .) }}
+webhooks:
+  - name: vgpu.hami.io
+    admissionReviewVersions: [v1, v1beta1]
+    clientConfig:
+      {{- include "springtide.clientConfig" (list $ .) | nindent 6 }}
+        path: /webhook
+    failurePolicy: {{ .failurePolicy }}
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+        - {key: hami.io/webhook, operator: NotIn, values: [ignore]}
+        {{- if eq .failurePolicy "Fail" }}
+        # The extender cannot start without the network pods in this namespace.
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
+        {{- end }}
+    objectSelector:
+      matchExpressions:
+        - {key: hami.io/webhook, operator: NotIn, values: [ignore]}
+    reinvocationPolicy: Never
+    rules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE]
+        resources: [pods]
+        scope: Namespaced
+    sideEffects: None
+    timeoutSeconds: 10
+{{- end }}

@@ -1,0 +1,12 @@
+{{- with (include "springtide.components" . | fromYaml).gang }}
+{{- $args := list "gang" "run"
+  (print "--scheduler-name=" .schedulerName)
+  (print "--namespace=" .namespace)
+  (print "--address=:" .metricsPort)
+  (.preempt | ternary "" "--no-preempt")
+  (.reclaim | ternary "" "--no-reclaim")
+  (.enqueue | ternary "--enqueue" "")
+  (empty .volcanoConfig | ternary "" "--config=/config/volcano-scheduler.conf")
+}}
+{{ include "springtide.workload" (list $ . (compact $args)) }}
+{{- end }}

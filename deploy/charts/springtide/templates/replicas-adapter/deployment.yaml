@@ -1,0 +1,3 @@
+{{- with (include "springtide.components" . | fromYaml).replicasAdapter }}
+{{ include "springtide.workload" (list $ . (list "replicas" "adapter" "--config=/config/adapter.yaml")) }}
+{{- end }}

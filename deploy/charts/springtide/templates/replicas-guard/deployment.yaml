@@ -1,0 +1,3 @@
+{{- with (include "springtide.components" . | fromYaml).replicasGuard }}
+{{ include "springtide.workload" (list $ . (list "replicas" "guard" "--config=/config/guard.yaml")) }}
+{{- end }}

@@ -1,0 +1,153 @@
+# See docs/guides/install.md. Each `config` takes the fields of docs/reference/configuration, except for
+# addresses, certificates and leader election, which the chart sets.
+
+image:
+  # Required. No image is published: build one with `make image` and push it.
+  repository: ""
+  # Default: the chart's appVersion. May end in @sha256:...
+  tag: ""
+  pullPolicy: IfNotPresent
+
+# Sections of HAMi's device configuration to enable with their defaults, such as hygon or vnpus (Ascend).
+vendors: []
+# HAMi's device configuration. It overrides those defaults, and determines kube-scheduler's managedResources.
+deviceConfig:
+  nvidia:
+    resourceCountName: nvidia.com/gpu
+    resourceMemoryName: nvidia.com/gpumem
+    resourceMemoryPercentageName: nvidia.com/gpumem-percentage
+    resourceCoreName: nvidia.com/gpucores
+    resourcePriorityName: nvidia.com/priority
+
+# Settings of all components. The same key under a component replaces the one here.
+common:
+  replicas: 2
+  priorityClassName: system-cluster-critical
+  imagePullSecrets: []
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  podLabels: {}
+  podAnnotations: {}
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile: {type: RuntimeDefault}
+  serviceAccountAnnotations: {}
+  env: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  # Additional rules of the ClusterRole.
+  extraRules: []
+
+# A kube-scheduler with the extender and the admission webhook. Turn it off if HAMi's chart runs them.
+extender:
+  enabled: true
+  # Of the webhook. With Fail, no pod can be created while the extender is down, except in kube-system and
+  # those of this chart.
+  failurePolicy: Ignore
+  config:
+    schedulerName: hami-scheduler
+    access: {mode: restricted}
+    preemption: {evict: false}
+    deviceProfiles: {enabled: true}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  kubeScheduler:
+    image:
+      repository: registry.k8s.io/kube-scheduler
+      # Default: the cluster's version.
+      tag: ""
+    resources:
+      requests: {cpu: 100m, memory: 128Mi}
+
+simulation:
+  enabled: false
+  # A Secret whose ca.crt verifies client certificates. Without it, only tokens are accepted.
+  clientCASecret: ""
+  # NetworkPolicy peers that may call the service.
+  clients:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: kube-system}
+      podSelector:
+        matchLabels: {app.kubernetes.io/name: cluster-autoscaler}
+  # The `simulation` section of an ExtenderConfiguration.
+  config:
+    identities: [cluster-autoscaler, "system:serviceaccount:kube-system:cluster-autoscaler"]
+    liveNodes: true
+    tokenReview: {enabled: true, audiences: [springtide-simulation]}
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+    # Request and response bodies (twice limits.bodiesMib), plus caches.
+    limits: {memory: 3Gi}
+
+autoscaler:
+  enabled: false
+  # Required: aws, clusterapi, externalgrpc, karpenter, kwok or placeholder.
+  cloudProvider: ""
+  # Flags of `springtide autoscaler`, such as {scan-interval: 30s, nodes: ["0:10:gpu"]}.
+  flags: {}
+  # YAML documents with NodeGroups, DeviceProfiles or priorities: --set-file autoscaler.groups=groups.yaml
+  groups: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
+gang:
+  enabled: false
+  schedulerName: springtide-gang
+  # See `springtide gang run --help`.
+  preempt: true
+  reclaim: true
+  enqueue: false
+  # The text of a volcano-scheduler.conf.
+  volcanoConfig: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
+replicasAdapter:
+  enabled: false
+  # Register external.metrics.k8s.io. If KEDA owns it, turn this off and set config.servesCustomMetrics.
+  externalMetrics: true
+  config:
+    prometheus: {url: "http://prometheus.monitoring:9090"}
+    metrics:
+      - {name: hpa_expect_replicas, role: expected}
+      - {name: hpa_stateful_index, role: index}
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 256Mi}
+
+# Workloads in kube-system and in the release's namespace are not guarded.
+replicasGuard:
+  enabled: false
+  # With Fail, a guard outage blocks every scale-down in the other namespaces.
+  failurePolicy: Ignore
+  config:
+    prometheus: {url: "http://prometheus.monitoring:9090"}
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 256Mi}
+
+certificates:
+  # selfSigned, certManager, or existing for your own Secrets named springtide-COMPONENT-tls.
+  mode: selfSigned
+  # With certManager. Default: a CA that the chart creates.
+  issuerRef: {}
+  # With existing: the PEM certificate of the CA.
+  caBundle: ""
+
+networkPolicy:
+  enabled: true
+  # Peers that may read the metrics, which name pods and their devices.
+  metricsClients:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
+
+monitoring:
+  # A ServiceMonitor and a PrometheusRule; they need prometheus-operator.
+  serviceMonitor: false
+  alerts: false
+  # A ConfigMap for Grafana's dashboard sidecar.
+  dashboard: false
+  # Labels by which your Prometheus selects these objects.
+  labels: {}

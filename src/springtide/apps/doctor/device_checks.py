@@ -1,0 +1,116 @@
+"""Checks of device registrations, allocations, node locks and kube-scheduler's configuration."""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from springtide.apps.doctor.report import Finding
+from springtide.engine.devices.family import DeviceFamily, DeviceRegistration
+from springtide.engine.extender import node_lock
+from springtide.engine.scheduler.framework.requests import resource_names
+from springtide.model.ledger import Ledger
+from springtide.model.node import Node
+from springtide.state.assemble import assemble
+from springtide.state.validation import missing_geometries
+from springtide.wire.documents import DecodedInput
+
+LOCK_TIMEOUT_S: Final = 300
+SAMPLING_NODES_MIN: Final = 100
+ALL_NODES_PCT: Final = 100
+_REGISTRATION: Final = re.compile(r"hami\.io/node-.*register.*")
+
+Families = Mapping[str, DeviceFamily]
+
+
+def check_devices(found: DecodedInput, families: Families, now_s: float) -> Iterator[Finding]:
+    snapshot = assemble(found, families)
+    for problem in found.problems:
+        message = ": ".join(filter(None, (problem.source, problem.field, problem.message)))
+        yield Finding("configuration", problem.object, message, "Correct or delete the object.")
+    bound = {f"Pod/{pod.key}" for pod in found.pods if pod.node_name}
+    for problem in (*snapshot.problems, *missing_geometries(found, snapshot.ledger)):
+        if problem.object.startswith("Node/"):
+            remedy = "Read the log of the node's device plugin. HAMi 2.5 to 2.10 is supported."
+            yield Finding("registration", problem.object, problem.message, remedy)
+        elif problem.object in bound and problem.field.startswith("metadata.annotations"):
+            yield Finding("allocations", problem.object, problem.message, "Recreate the pod.")
+    kinds = _registrations(families)
+    known = {key for kind in kinds for key in kind.annotations}
+    locks = {kind.lock.key for kind in kinds if kind.lock}
+    for node in found.nodes:
+        for key in filter(_REGISTRATION.fullmatch, node.annotations.keys() - known):
+            message = f"{key} registers devices of a vendor that is not enabled or not supported."
+            remedy = "Add the vendor to the device configuration, or use another scheduler for it."
+            yield Finding("vendors", f"Node/{node.name}", message, remedy)
+        for key in locks & node.annotations.keys():
+            yield from _check_lock(node, key, now_s)
+    yield from _check_overcommitment(snapshot.ledger)
+    yield from _check_scheduler(found, families)
+
+
+def registered_resources(found: DecodedInput, families: Families) -> list[str]:
+    """Return the count resource of each chip model that some node registers."""
+    return [kind.count for kind in _registrations(families) if any(map(kind.is_on, found.nodes))]
+
+
+def _registrations(families: Families) -> list[DeviceRegistration]:
+    return [kind for family in families.values() for kind in family.registrations()]
+
+
+def _check_lock(node: Node, key: str, now_s: float) -> Iterator[Finding]:
+    lock = node_lock.parse(node.annotations[key])
+    if isinstance(lock, node_lock.MalformedLock):
+        message = f"The node lock is invalid: {lock.fault}."
+    elif (age_s := now_s - lock.taken_s) > LOCK_TIMEOUT_S:
+        message = f"The device plugin has not released the node lock for {age_s // 60:.0f} minutes."
+    else:
+        return
+    remedy = f"Check the device plugin, then run: kubectl annotate node {node.name} {key}-"
+    yield Finding("locks", f"Node/{node.name}", message, remedy)
+
+
+def _check_overcommitment(ledger: Ledger) -> Iterator[Finding]:
+    for item in ledger.overcommitted():
+        match item.split("/"):
+            case [node, family, position] if family in ledger.devices:
+                view = ledger.view(ledger.rows[node], family)
+                assert view is not None
+                device, use = view.inventory.devices[int(position)], view.uses[int(position)]
+                message = (
+                    f"{device.id} is overcommitted: pods hold {use.memory_mib} of "
+                    f"{device.memory_mib} MiB and {use.slots} of {device.slots} shares."
+                )
+                remedy = "Recreate some of its pods, and check that only one scheduler allocates."
+                yield Finding("allocations", f"Node/{node}", message, remedy)
+            case _:
+                pass
+
+
+def _check_scheduler(found: DecodedInput, families: Families) -> Iterator[Finding]:
+    if found.scheduler is None:
+        return
+    config, label = found.scheduler.configuration, "KubeSchedulerConfiguration"
+    managed = [each for extender in config.extenders for each in extender.managed_resources]
+    ignored = {each.name for each in managed if each.ignored_by_scheduler}
+    supported = {name for family in families.values() for name in family.resource_names()}
+    requested = {name for spec in {pod.spec for pod in found.pods} for name in resource_names(spec)}
+    for name in (ignored & requested) - supported:
+        message = f"Pods request {name}, which neither kube-scheduler nor Springtide checks."
+        remedy = "Add its vendor to the device configuration, or remove it from managedResources."
+        yield Finding("vendors", label, message, remedy)
+    counts = set(registered_resources(found, families))
+    in_use = {
+        name
+        for family in families.values()
+        if counts & family.resource_names()
+        for name in family.resource_names() & requested
+    }
+    # Nodes advertise the counts, so kube-scheduler may check those too.
+    for name in (counts - {each.name for each in managed}) | (in_use - counts - ignored):
+        remedy = "List it in managedResources with ignoredByScheduler: true."
+        yield Finding("managed-resources", label, f"{name} is not left to the extender.", remedy)
+    samples = [each.percentage_of_nodes_to_score for each in config.profiles]
+    samples.append(config.percentage_of_nodes_to_score)
+    if len(found.nodes) > SAMPLING_NODES_MIN and ALL_NODES_PCT not in samples:
+        message = "The extender gets only a sample of the nodes, which may have no free devices."
+        yield Finding("configuration", label, message, "Set percentageOfNodesToScore: 100.")

@@ -1,0 +1,105 @@
+"""Checks of versions, Deployments, certificates and competing controllers."""
+
+import re
+import ssl
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from springtide.apps.doctor.report import Finding
+from springtide.wire.k8s.installation import ApiService, ClientConfig, Deployment
+
+SUPPORTED_MINORS: Final = range(30, 38)
+EXPIRY_WARNING_S: Final = 30 * 86_400
+EXTERNAL_METRICS: Final = "v1beta1.external.metrics.k8s.io"
+_VERSION: Final = re.compile(r"(?:^|:)v1\.(\d{1,3})\.\d+")
+_AUTOSCALER_IMAGE: Final = re.compile(r"(^|/)(cluster-autoscaler|karpenter)(?![-\w])")
+_PASSIVE_FLAGS: Final = re.compile(
+    r"--cloud-provider[= ](karpenter|placeholder)|--dry-run(?![= ]false)"
+)
+
+
+def check_versions(version: str, installed: Sequence[Deployment]) -> Iterator[Finding]:
+    cluster = _VERSION.search(version)
+    if cluster is None or int(cluster[1]) not in SUPPORTED_MINORS:
+        remedy = f"Use Kubernetes 1.{SUPPORTED_MINORS[0]} to 1.{SUPPORTED_MINORS[-1]}."
+        yield Finding("versions", "cluster", f"Kubernetes {version} is not supported.", remedy)
+    for deployment in installed:
+        for container in deployment.containers:
+            own = _VERSION.search(container.image) if container.name == "kube-scheduler" else None
+            # Kubernetes' skew policy allows a scheduler to be one minor version older.
+            if cluster and own and int(cluster[1]) - int(own[1]) not in (0, 1):
+                message = f"kube-scheduler 1.{own[1]} does not support Kubernetes {version}."
+                remedy = f"Set its image tag to {cluster[0]}."
+                yield Finding("versions", deployment.label, message, remedy)
+
+
+def check_availability(installed: Sequence[Deployment]) -> Iterator[Finding]:
+    for each in installed:
+        if not each.status.available_replicas:
+            remedy = "Read the events and logs of its pods, and their /readyz?verbose."
+            yield Finding("availability", each.label, "No replica is available.", remedy)
+    extenders = [each.label for each in installed if each.component == "extender"]
+    for label in extenders[1:]:
+        message = f"{extenders[0]} also schedules devices, so both may allocate the same card."
+        remedy = "Keep one: with HAMi's chart, set extender.enabled=false in Springtide's."
+        yield Finding("configuration", label, message, remedy)
+
+
+def check_certificate(label: str, client: ClientConfig, now_s: float) -> Iterator[Finding]:
+    """Check the CA bundle. The serving certificate is in a Secret, which is never read."""
+    if client.service is None or client.insecure:
+        return
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        context.load_verify_locations(cadata=client.ca_bundle.decode("ascii", "ignore"))
+    except (ssl.SSLError, ValueError):
+        remedy = "Set it to the CA that signed the serving certificate, or check cert-manager."
+        yield Finding("certificates", label, "caBundle holds no valid certificate.", remedy)
+        return
+    ends_s = [ssl.cert_time_to_seconds(str(each["notAfter"])) for each in context.get_ca_certs()]
+    if ends_s and max(ends_s) < now_s + EXPIRY_WARNING_S:
+        message = f"The CA is valid only until {datetime.fromtimestamp(max(ends_s), UTC):%F}."
+        remedy = "Renew it. If the chart signed it, delete the TLS Secret and run helm upgrade."
+        yield Finding("certificates", label, message, remedy)
+
+
+def check_autoscalers(deployments: Sequence[Deployment], notes: list[str]) -> Iterator[Finding]:
+    ours = [each for each in deployments if each.component == "autoscaler"]
+    for other in deployments:
+        if not any(_AUTOSCALER_IMAGE.search(each.image) for each in other.containers):
+            continue
+        if not ours:
+            notes.append(f"{other.label} scales nodes. Use Springtide's autoscaler as a companion.")
+        for own in ours:
+            words = (word for each in own.containers for word in (*each.command, *each.args))
+            if not _PASSIVE_FLAGS.search(" ".join(words)):
+                message = f"It competes with {own.label} for pending pods and nodes."
+                remedy = "Stop it, or set autoscaler.cloudProvider to karpenter or placeholder."
+                yield Finding("autoscaler", other.label, message, remedy)
+
+
+def check_metrics_adapter(
+    services: Sequence[ApiService], installed: Sequence[Deployment], now_s: float, notes: list[str]
+) -> Iterator[Finding]:
+    adapters = {e.metadata.name: e for e in installed if e.component == "replicas-adapter"}
+    ours = [each for each in services if each.spec.service and each.spec.service.name in adapters]
+    for each in ours:
+        label = f"APIService/{each.metadata.name}"
+        yield from check_certificate(label, each.spec, now_s)
+        for condition in each.status.conditions:
+            if condition.type == "Available" and condition.status != "True":
+                message = f"It is unavailable: {condition.message}."
+                remedy = "Check that the adapter is ready and that the API server can reach it."
+                yield Finding("metrics-adapter", label, message, remedy)
+    if ours:
+        return
+    owner = next((e.spec.service for e in services if e.metadata.name == EXTERNAL_METRICS), None)
+    message, remedy = "No APIService points to it.", "Set replicasAdapter.externalMetrics=true."
+    if owner is not None:
+        message = f"The Service {owner.namespace}/{owner.name} serves external metrics."
+        remedy = "To use the replicas adapter too, configure its upstream or servesCustomMetrics."
+        if not adapters:
+            notes.append(f"{message} {remedy}")
+    for adapter in adapters.values():
+        yield Finding("metrics-adapter", adapter.label, message, remedy)

@@ -1,0 +1,168 @@
+"""The doctor's API requests: lists, access reviews and one dry run. None of them stores anything."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from http import HTTPStatus
+from typing import Final, TypeVar
+
+import msgspec
+
+from springtide.apps.doctor.report import Finding
+from springtide.edge.cluster import errors
+from springtide.edge.kube.pagination import list_pages
+from springtide.edge.kube.retry import ApiBackoff
+from springtide.edge.kube.status_errors import object_error
+from springtide.edge.kube.transport import ApiRequest, ApiTransport
+from springtide.wire.k8s import installation
+from springtide.wire.k8s.api_resources import ApiResource
+
+T = TypeVar("T")
+
+HAMI_WEBHOOK: Final = "vgpu.hami.io"
+_WATCH: Final = ("list nodes", "watch nodes", "list pods", "watch pods")
+_SCHEDULE: Final = (*_WATCH, "patch pods", "create pods/binding", "create events")
+CORE_PERMISSIONS: Final = {
+    "extender": (*_SCHEDULE, "patch nodes", "list resourcequotas", "watch resourcequotas"),
+    "simulation": ("list deviceprofiles.springtide.io", "watch deviceprofiles.springtide.io"),
+    "autoscaler": (*_WATCH, "patch nodes", "list daemonsets.apps", "list configmaps"),
+    "gang": (*_SCHEDULE, "create pods/eviction", "list configmaps"),
+    "replicas-adapter": (
+        "list pods",
+        "get statefulsets.apps/scale",
+        "create subjectaccessreviews.authorization.k8s.io",
+    ),
+    "replicas-guard": ("list pods", "get statefulsets.apps", "get statefulsets.apps/scale"),
+}
+
+
+class ClusterProbes:
+    """Collects `findings`, including one for each check that the user is not allowed to run."""
+
+    def __init__(self, transport: ApiTransport, backoff: ApiBackoff) -> None:
+        self._transport = transport
+        self._backoff = backoff
+        self.findings: list[Finding] = []
+
+    async def version(self) -> str:
+        request = ApiRequest(method="GET", path="/version")
+        return (await self._send(request, installation.ServerVersion)).git_version
+
+    async def pages(self, resource: ApiResource) -> list[bytes] | None:
+        """Return the list pages, or None if an inessential resource is forbidden."""
+        listing = list_pages(self._transport.get, resource, patience=self._backoff)
+        if resource.is_essential:
+            return await listing
+        with self._needing(f"list {resource.name}"):
+            return await listing
+        return None
+
+    async def items(
+        self, resource: ApiResource, page: type[installation.ListPage[T]]
+    ) -> list[T] | None:
+        pages = await self.pages(resource)
+        if pages is None:
+            return None
+        return [item for each in pages for item in _decode(each, page).items or ()]
+
+    async def check_permissions(self, deployment: installation.Deployment) -> None:
+        namespace = deployment.metadata.namespace
+        account = deployment.spec.template.spec.service_account_name
+        with self._needing("create subjectaccessreviews"):
+            missing = [
+                each
+                for each in CORE_PERMISSIONS[deployment.component]
+                if not await self._is_allowed(namespace, account, each)
+            ]
+            if missing:
+                message = f"Its service account {account} may not {', '.join(missing)}."
+                remedy = "Restore its ClusterRole and bindings, for example with helm upgrade."
+                self.findings.append(Finding("permissions", deployment.label, message, remedy))
+
+    async def check_admission(self, namespace: str, resource: str) -> None:
+        """Submit a device pod as a dry run, which tests the Service, network and certificate at once."""
+        request = ApiRequest(
+            method="POST",
+            path=f"/api/v1/namespaces/{namespace}/pods",
+            query=(("dryRun", "All"),),
+            body=_device_pod(resource),
+        )
+        try:
+            pod = await self._send(request, installation.PodTemplate)
+        except errors.ApiServerError as error:
+            message = str(error)
+        except (errors.ForbiddenError, errors.InvalidObjectError, errors.NotFoundError) as error:
+            remedy = "Pass a --namespace in which you may create device pods."
+            self.findings.append(Finding("incomplete", "webhook dry run", str(error), remedy))
+            return
+        else:
+            if pod.spec.scheduler_name != "default-scheduler":
+                return
+            message = (
+                f"A dry-run pod in {namespace} that requests {resource} kept default-scheduler."
+            )
+        remedy = (
+            "Check that the webhook's Service has an endpoint that the API server can reach, that "
+            "its certificate is current and signed by caBundle, and that it selects this namespace."
+        )
+        self.findings.append(Finding("webhook", f"Webhook/{HAMI_WEBHOOK}", message, remedy))
+
+    async def _is_allowed(self, namespace: str, account: str, permission: str) -> bool:
+        verb, target = permission.split()
+        qualified, _, subresource = target.partition("/")
+        resource, _, group = qualified.partition(".")
+        accounts = "system:serviceaccounts"
+        spec = {
+            "user": f"system:serviceaccount:{namespace}:{account}",
+            "groups": [accounts, f"{accounts}:{namespace}", "system:authenticated"],
+            "resourceAttributes": {
+                "verb": verb,
+                "group": group,
+                "resource": resource,
+                "subresource": subresource,
+            },
+        }
+        path = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+        request = ApiRequest(method="POST", path=path, body={"spec": spec})
+        return (await self._send(request, installation.AccessReview)).status.allowed
+
+    async def _send(self, request: ApiRequest, kind: type[T]) -> T:
+        response = await self._transport.send(request)
+        if response.status not in (HTTPStatus.OK, HTTPStatus.CREATED):
+            raise object_error(response, request.path)
+        return _decode(response.body, kind)
+
+    @contextmanager
+    def _needing(self, permission: str) -> Iterator[None]:
+        try:
+            yield
+        except errors.UnauthorizedError:
+            raise
+        except errors.ForbiddenError:
+            message = "You lack this permission, so some checks were skipped."
+            remedy = "Run the command as a user who has it for the whole cluster."
+            self.findings.append(Finding("incomplete", permission, message, remedy))
+
+
+def _decode(body: bytes, kind: type[T]) -> T:
+    try:
+        return msgspec.json.decode(body, type=kind)
+    except msgspec.DecodeError as error:
+        raise errors.MalformedApiResponseError(
+            f"Invalid response ({error}). Check that the kubeconfig names a Kubernetes API server."
+        ) from error
+
+
+def _device_pod(resource: str) -> Mapping[str, object]:
+    """Return a pod that passes restricted pod security and quotas that require limits."""
+    container = {
+        "name": "probe",
+        "image": "springtide",
+        "resources": {"limits": {resource: "1", "cpu": "100m", "memory": "64Mi"}},
+        "securityContext": {
+            "allowPrivilegeEscalation": False,
+            "capabilities": {"drop": ["ALL"]},
+            "runAsNonRoot": True,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+    }
+    return {"metadata": {"generateName": "springtide-doctor-"}, "spec": {"containers": [container]}}

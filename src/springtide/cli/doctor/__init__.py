@@ -1,0 +1,1 @@
+"""The `springtide doctor` command."""

@@ -1,0 +1,61 @@
+"""Options of `springtide doctor`."""
+
+import re
+
+import click
+
+from springtide.cli.exit_codes import INCOMPLETE
+from springtide.cli.options import REQUEST_TIMEOUT, ClusterOptions, DurationParam, SuggestingChoice
+
+
+@click.command(short_help="Check a cluster before or after installation.")
+@click.option("--kubeconfig", default="", metavar="FILE", help="Path of the kubeconfig file.")
+@click.option("--context", default="", metavar="NAME", help="The kubeconfig context to use.")
+@click.option(
+    "-n",
+    "--namespace",
+    default="default",
+    show_default=True,
+    metavar="NAME",
+    help="Namespace of the dry-run pod that tests the webhook.",
+)
+@click.option(
+    "--request-timeout",
+    type=DurationParam(),
+    default=REQUEST_TIMEOUT,
+    show_default=True,
+    help="Timeout of each API server request; 0 disables it.",
+)
+@click.option(
+    "-o",
+    "--output",
+    type=SuggestingChoice(("text", "json", "yaml")),
+    default="text",
+    show_default=True,
+    help="Output format.",
+)
+@click.pass_context
+def doctor(
+    ctx: click.Context,
+    *,
+    kubeconfig: str,
+    context: str,
+    namespace: str,
+    request_timeout: float,
+    output: str,
+) -> None:
+    """Check a cluster before or after installation, and print a remedy for each finding.
+
+    Checks versions, device registrations, webhooks, certificates, permissions, node locks, overcommitted
+    cards and competing controllers. Changes nothing and reads no Secrets.
+
+    Exit codes: 0 no findings, 1 findings, 2 invalid usage, 3 cluster unreachable, 4 access to nodes
+    or pods denied.
+    """
+    if not re.fullmatch(r"[-a-z0-9]{1,63}", namespace):
+        ctx.fail("--namespace must be up to 63 lowercase letters, digits and '-'.")
+    from springtide.cli.doctor import run  # noqa: PLC0415 - keeps --help fast
+
+    cluster = ClusterOptions(kubeconfig, context, namespace, timeout_s=request_timeout)
+    if run.print_report(cluster, output).findings:
+        ctx.exit(INCOMPLETE)

@@ -1,0 +1,117 @@
+"""The fields of Deployments, webhook configurations and APIServices that describe an installation."""
+
+from typing import Final, Generic, TypeVar
+
+import msgspec
+
+from springtide.wire.k8s.api_resources import ApiResource
+
+T = TypeVar("T")
+
+DEPLOYMENTS: Final = ApiResource(kind="Deployment", plural="deployments", group="apps")
+API_SERVICES: Final = ApiResource(
+    kind="APIService", plural="apiservices", group="apiregistration.k8s.io"
+)
+WEBHOOK_CONFIGURATIONS: Final = tuple(
+    ApiResource(kind=kind, plural=f"{kind.lower()}s", group="admissionregistration.k8s.io")
+    for kind in ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+)
+
+
+class _Object(msgspec.Struct, frozen=True, rename="camel"):
+    pass
+
+
+class ListPage(_Object, Generic[T], frozen=True):
+    items: tuple[T, ...] | None = None
+
+
+class ServerVersion(_Object, frozen=True):
+    git_version: str
+
+
+class _Metadata(_Object, frozen=True):
+    name: str = ""
+    namespace: str = ""
+    labels: dict[str, str] = msgspec.field(default_factory=dict)
+
+
+class _Container(_Object, frozen=True):
+    name: str = ""
+    image: str = ""
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
+
+
+class _PodSpec(_Object, frozen=True):
+    containers: tuple[_Container, ...] = ()
+    service_account_name: str = "default"
+    scheduler_name: str = ""
+
+
+class PodTemplate(_Object, frozen=True):
+    spec: _PodSpec
+
+
+class _Condition(_Object, frozen=True):
+    type: str
+    status: str
+    message: str = ""
+
+
+class _Status(_Object, frozen=True):
+    available_replicas: int = 0
+    conditions: tuple[_Condition, ...] = ()
+    allowed: bool = False
+
+
+class AccessReview(_Object, frozen=True):
+    status: _Status
+
+
+class _DeploymentSpec(_Object, frozen=True):
+    template: PodTemplate
+    replicas: int = 1
+
+
+class Deployment(_Object, frozen=True):
+    metadata: _Metadata
+    spec: _DeploymentSpec
+    status: _Status = _Status()
+
+    @property
+    def label(self) -> str:
+        return f"Deployment/{self.metadata.namespace}/{self.metadata.name}"
+
+    @property
+    def containers(self) -> tuple[_Container, ...]:
+        return self.spec.template.spec.containers
+
+    @property
+    def component(self) -> str:
+        """Return the Springtide component, or ''. HAMi's scheduler counts as the extender."""
+        labels = self.metadata.labels
+        if labels.get("app.kubernetes.io/component") == "hami-scheduler":
+            return "extender"
+        return labels.get("app.kubernetes.io/name", "").partition("springtide-")[2]
+
+
+class ClientConfig(_Object, frozen=True):
+    service: _Metadata | None = None
+    ca_bundle: bytes = b""
+    insecure: bool = msgspec.field(default=False, name="insecureSkipTLSVerify")
+
+
+class Webhook(_Object, frozen=True):
+    name: str
+    client_config: ClientConfig
+
+
+class WebhookConfiguration(_Object, frozen=True):
+    webhooks: tuple[Webhook, ...] = ()
+
+
+class ApiService(_Object, frozen=True):
+    metadata: _Metadata
+    spec: ClientConfig
+    status: _Status = _Status()
