@@ -1,0 +1,7 @@
+nav:
+  - Home: index.md
+  - getting-started
+  - concepts
+  - guides
+  - reference
+  - development
