@@ -38,11 +38,11 @@ class ServiceProxy:
         with suppress(OSError, asyncio.CancelledError):
             port = await asyncio.to_thread(self._inside)
             if port is not None:
-                await _connected(reader, writer, port)
+                await relay(reader, writer, port)
         writer.transport.abort()
 
 
-async def _connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
+async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
     behind, ahead = await asyncio.open_connection("127.0.0.1", port)
     ways = [asyncio.create_task(_pass(reader, ahead)), asyncio.create_task(_pass(behind, writer))]
     try:

@@ -1,0 +1,108 @@
+"""From HAMi to Springtide and back, by changing the image in HAMi's own chart."""
+
+import base64
+import os
+import signal
+
+import pytest
+
+from tests.e2e.support.allocations import usage_from_annotations
+from tests.e2e.support.extender_process import shared_gpu_pod
+from tests.e2e.support.helm_cluster import (
+    CORE,
+    DEPLOYMENTS,
+    NAMESPACE,
+    SCHEDULER,
+    doctor,
+    helm_cluster,
+)
+from tests.e2e.support.node_fleet import running_fleet
+from tests.e2e.support.objects import PODS, phases
+from tests.support.fakes.kubernetes.live_fleet import gpu_node
+from tests.support.harness.polling import consistently, eventually
+
+HAMI, CHART = os.environ.get("HAMI_SCHEDULER"), os.environ.get("HAMI_CHART")
+pytestmark = [
+    pytest.mark.e2e,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(
+        not (HAMI and CHART), reason="not applicable: needs HAMI_SCHEDULER and HAMI_CHART"
+    ),
+]
+NAME = "hami-scheduler"
+IMAGE = {"registry": "registry.invalid", "repository": "springtide", "tag": "1"}
+CAPACITY = 64
+"""Four nodes with eight cards, each for two pods."""
+
+
+def test_no_card_is_overbooked_with_pods_in_flight(planes):
+    nodes = [gpu_node(f"gpu-{index}") for index in range(4)]
+    with helm_cluster(planes, "privileged") as cluster, running_fleet(cluster.plane, nodes):
+        plane = cluster.plane
+        cluster.helm("install", "hami", CHART, "--no-hooks")
+        issue_certificate(cluster)
+        assert start(cluster) == [HAMI]
+        assert doctor(plane) == []
+
+        image = [f"--set-string=scheduler.extender.image.{k}={v}" for k, v in IMAGE.items()]
+        cluster.helm("upgrade", "hami", CHART, "--no-hooks", "--reuse-values", *image)
+        interrupt(cluster, "hami")
+        assert start(cluster) == SCHEDULER
+        eventually(lambda: set(phases(plane).values()), lambda found: found == {"Running"})
+        assert doctor(plane) == []
+
+        cluster.helm("rollback", "hami", "--no-hooks")
+        interrupt(cluster, "springtide")
+        assert start(cluster) == [HAMI]
+        submit(plane, "back", 30)
+
+        eventually(lambda: bound(plane), lambda count: count == CAPACITY, limit_s=400)
+        consistently(lambda: bound(plane), lambda count: count == CAPACITY, for_s=5)
+
+
+def issue_certificate(cluster):
+    """Do the work of the chart's hook Jobs."""
+    pair = cluster.plane.authority.issue_cert(f"{NAME}.{NAMESPACE}.svc")
+    blobs = {"tls.crt": pair.cert_chain_pems[0], "tls.key": pair.private_key_pem}
+    data = {key: blob.bytes().decode() for key, blob in blobs.items()}
+    secret = {"metadata": {"name": f"{NAME}-tls"}, "stringData": data}
+    cluster.plane.create(f"{CORE}/secrets", secret)
+    path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/hami-webhook"
+    (hook,) = cluster.get(path)["webhooks"]
+    hook["clientConfig"]["caBundle"] = base64.b64encode(cluster.plane.ca_pem).decode()
+    cluster.patch(path, {"webhooks": [hook]})
+
+
+def start(cluster):
+    """Run the program of the Deployment's image, and return it."""
+    containers = cluster.get(f"{DEPLOYMENTS}/{NAME}")["spec"]["template"]["spec"]["containers"]
+    program = SCHEDULER if containers[1]["image"] == "registry.invalid/springtide:1" else [HAMI]
+    cluster.start(NAME, program)
+    eventually(lambda: cluster.backend(cluster.get(f"{CORE}/services/{NAME}"), 443), bool)
+    return program
+
+
+def submit(plane, prefix, count):
+    for index in range(count):
+        pod = shared_gpu_pod(f"{prefix}-{index}", memory_mib=30_000, cores=10)
+        assert plane.create(PODS, pod)["spec"]["schedulerName"] == NAME
+
+
+def interrupt(cluster, prefix):
+    """Kill the scheduler's pod after it has bound some, but not all, of a burst of pods."""
+    plane = cluster.plane
+    before = bound(plane)
+    scheduler = plane.processes.process_id("kube-scheduler")
+    os.kill(scheduler, signal.SIGSTOP)
+    submit(plane, prefix, 20)
+    os.kill(scheduler, signal.SIGCONT)
+    eventually(lambda: bound(plane), lambda count: count > before)
+    cluster.stop(NAME, how=signal.SIGKILL)
+    assert bound(plane) < before + 20
+
+
+def bound(plane):
+    """Return the number of bound pods, asserting that no card is overbooked."""
+    usage = usage_from_annotations(plane).values()
+    assert all(memory_mib <= 81_920 for _, memory_mib, _ in usage)
+    return sum(count for count, _, _ in usage)

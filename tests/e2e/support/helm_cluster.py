@@ -1,0 +1,210 @@
+"""Installs charts with real Helm, and runs the pods of their Deployments as local processes.
+
+A container gets its rendered command, environment, files and service account. Only mount paths and listen
+addresses are replaced. The API server reaches Services through an egress proxy that resolves them by selector
+and port name, so webhooks and APIServices are used unchanged, with their certificates.
+"""
+
+import asyncio
+import base64
+import json
+import re
+import subprocess
+import sys
+import tempfile
+from collections import defaultdict
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import httpx2
+
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.extender_process import EXECUTABLE
+from tests.e2e.support.node_fleet import BackgroundLoop
+from tests.e2e.support.service_proxy import relay
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.harness.ports import free_port
+from tools.kubectl import helm_path
+
+NAMESPACE = "springtide"
+CORE = f"/api/v1/namespaces/{NAMESPACE}"
+DEPLOYMENTS = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments"
+SCHEDULER = [sys.executable, str(Path(__file__).parents[3] / "deploy/image/scheduler")]
+MERGE = "application/merge-patch+json"
+START_S = 180
+
+
+def helm(*arguments, check=True):
+    result = subprocess.run([helm_path(), *arguments], capture_output=True, text=True, check=False)
+    assert not (check and result.returncode), result.stdout + result.stderr
+    return result
+
+
+class HelmCluster:
+    def __init__(self):
+        self.plane = None
+        self.ports = defaultdict(free_port)
+        """Local ports by pod name and container port."""
+
+    def helm(self, *arguments):
+        return helm(*arguments, "-n", NAMESPACE, "--kubeconfig", self.plane.kubeconfig("admin"))
+
+    def get(self, path):
+        return self.plane.ask("GET", path)
+
+    def patch(self, path, body):
+        return self.plane.ask("PATCH", path, body, content_type=MERGE)
+
+    def token(self, account, *audiences):
+        body = {"spec": {"audiences": audiences}}
+        return self.plane.create(f"{CORE}/serviceaccounts/{account}/token", body)["status"]["token"]
+
+    def start(self, name, scheduler=SCHEDULER):
+        """Create one pod of a Deployment, run its containers and wait for their probes."""
+        template = self.get(f"{DEPLOYMENTS}/{name}")["spec"]["template"]
+        template["metadata"]["name"] = name
+        spec = self.plane.create(f"{CORE}/pods", template)["spec"]
+        programs = {"springtide": [EXECUTABLE], "scheduler": scheduler}
+        for container in spec["containers"]:
+            self._run(name, spec, container, programs)
+        for container in spec["containers"]:
+            for probe in {"livenessProbe", "readinessProbe"} & container.keys():
+                self._wait(name, container, container[probe]["httpGet"])
+        counts = dict.fromkeys(("replicas", "readyReplicas", "availableReplicas"), 1)
+        self.patch(f"{DEPLOYMENTS}/{name}/status", {"status": counts})
+
+    def stop(self, name, **how):
+        """Delete a pod and return the exit code of each container."""
+        containers = self.plane.ask("DELETE", f"{CORE}/pods/{name}")["spec"]["containers"]
+        names = [each["name"] for each in containers]
+        return {each: self.plane.processes.stop(each, **how) for each in names}
+
+    def backend(self, service, port):
+        """Return the local port behind a Service's port, or None if it selects no pod."""
+        spec = service["spec"]
+        (target,) = (each["targetPort"] for each in spec["ports"] if each["port"] == port)
+        selector = ",".join(map("=".join, spec["selector"].items()))
+        for pod in self.get(f"{CORE}/pods?labelSelector={selector}")["items"]:
+            named = _named_ports(pod["spec"]["containers"])
+            return self.ports[pod["metadata"]["name"], named.get(target, target)]
+        return None
+
+    async def tunnel(self, reader, writer):
+        """Serve one CONNECT request of the API server."""
+        with suppress(OSError, EOFError, asyncio.CancelledError):
+            request = await reader.readuntil(b"\r\n\r\n")
+            address, port = request.split()[1].decode().split(":")
+            for service in self.get(f"{CORE}/services")["items"]:
+                is_meant = service["spec"]["clusterIP"] == address
+                if is_meant and (local := self.backend(service, int(port))):
+                    writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
+                    await relay(reader, writer, local)
+        writer.transport.abort()
+
+    def _run(self, pod, spec, container, programs):
+        site = self.plane.site
+        root = Path(tempfile.mkdtemp(dir=site.folder))
+        files = dict(self._files(spec, container))
+        paths = "|".join(map(re.escape, files))
+        ports = "|".join(map(str, _named_ports(spec["containers"]).values()))
+
+        def localize(text):
+            return re.sub(
+                rf"(?<=[ =/])(?:0\.0\.0\.0|127\.0\.0\.1)?:({ports})\b",
+                lambda found: f"127.0.0.1:{self.ports[pod, int(found[1])]}",
+                re.sub(paths, rf"{root}\g<0>", text),
+            )
+
+        access = kubeconfig(
+            root / "kubeconfig",
+            site.url,
+            user={"token": self.token(spec["serviceAccountName"])},
+            cluster={"certificate-authority": str(site.file("ca.pem"))},
+        )
+        for path, text in files.items():
+            # kube-scheduler ignores KUBECONFIG.
+            client = f"\nclientConnection: {{kubeconfig: {access}}}" * ("KubeScheduler" in text)
+            target = Path(f"{root}{path}")
+            target.parent.mkdir(exist_ok=True)
+            target.write_text(localize(text) + client)
+        fields = {"metadata.name": pod, "metadata.namespace": NAMESPACE}
+        environ = {
+            each["name"]: each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
+            for each in container.get("env", ())
+        }
+        program, *arguments = container.get("command", ["springtide"]) + container.get("args", [])
+        command = programs.get(program) or [
+            site.program(program),
+            "--bind-address=127.0.0.1",
+            f"--secure-port={self.ports[pod, 10259]}",
+        ]
+        self.plane.processes.start(
+            container["name"],
+            [*command, *map(localize, arguments)],
+            environ={**environ, "KUBECONFIG": access},
+        )
+
+    def _files(self, spec, container):
+        volumes = {each["name"]: each for each in spec["volumes"]}
+        for mount in container["volumeMounts"]:
+            match volumes[mount["name"]]:
+                case {"configMap": {"name": name}}:
+                    data = self.get(f"{CORE}/configmaps/{name}")["data"]
+                case {"secret": {"secretName": name}}:
+                    encoded = self.get(f"{CORE}/secrets/{name}")["data"]
+                    data = {key: base64.b64decode(each).decode() for key, each in encoded.items()}
+                case _:
+                    continue
+            if "subPath" in mount:
+                yield mount["mountPath"], data[mount["subPath"]]
+            else:
+                yield from ((f"{mount['mountPath']}/{key}", text) for key, text in data.items())
+
+    def _wait(self, pod, container, probe):
+        port = self.ports[pod, _named_ports([container]).get(probe["port"], probe["port"])]
+        url = f"{probe['scheme'].lower()}://127.0.0.1:{port}{probe['path']}"
+        with httpx2.Client(verify=False, trust_env=False) as client:
+
+            def passes():
+                with suppress(httpx2.TransportError):
+                    return client.get(url).is_success
+
+            self.plane.processes.wait_until(passes, url, name=container["name"], limit_s=START_S)
+
+
+def _named_ports(containers):
+    ports = (port for each in containers for port in each.get("ports", ()))
+    return {port["name"]: port["containerPort"] for port in ports}
+
+
+@contextmanager
+def helm_cluster(planes, pod_security="restricted"):
+    cluster = HelmCluster()
+    with tempfile.TemporaryDirectory() as folder, BackgroundLoop() as loop:
+        socket, config = f"{folder}/proxy", Path(folder, "egress.json")
+        server = loop.done(asyncio.start_unix_server(cluster.tunnel, socket))
+        connection = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": socket}}}
+        egress = {
+            "apiVersion": "apiserver.k8s.io/v1beta1",
+            "kind": "EgressSelectorConfiguration",
+            "egressSelections": [{"name": "cluster", "connection": connection}],
+        }
+        config.write_text(json.dumps(egress))
+        cluster.plane = planes(PlaneOptions(api_flags=[f"--egress-selector-config-file={config}"]))
+        labels = {"pod-security.kubernetes.io/enforce": pod_security}
+        namespace = {"metadata": {"name": NAMESPACE, "labels": labels}}
+        cluster.plane.create("/api/v1/namespaces", namespace)
+        try:
+            yield cluster
+        finally:
+            loop.loop.call_soon_threadsafe(server.close)
+
+
+def doctor(plane, user="admin"):
+    """Return the findings of `springtide doctor`."""
+    command = [EXECUTABLE, "doctor", "-o", "json", "--kubeconfig", plane.kubeconfig(user)]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.stdout, result.stderr
+    findings = json.loads(result.stdout)["findings"]
+    assert result.returncode == bool(findings)
+    return findings
