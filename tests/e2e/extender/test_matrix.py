@@ -83,6 +83,7 @@ def extender(plane, port):
         nodes.append(replace(node, devices=(replace(node.devices[0], family=family),)))
     local = {"bindAddress", "metricsBindAddress", "leaderElection", "deviceProfiles"}
     config = {key: value for key, value in SHIPPED["extender.yaml"].items() if key not in local}
+    config |= {"deviceConfigFile": "", "deviceConfig": SHIPPED["device-config.yaml"]}
     config |= with_certificate(plane, "extender", plane.authority)
     with (
         running_fleet(plane, nodes),

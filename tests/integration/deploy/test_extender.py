@@ -153,7 +153,7 @@ def test_the_configuration_of_the_extender_is_one() -> None:
     document = read_extender(found.value, origin=Origin(source="extender.yaml", document=found))
 
     assert document.leader_election.enabled
-    assert document.device_config is not None
+    assert Path(document.device_config_file).name in dict(embedded())
     assert document.access.mode == "restricted"
     assert document.enable_ascend is False
 
@@ -185,7 +185,7 @@ def test_both_programs_of_the_pod_go_by_one_lease_and_one_name() -> None:
 
 def test_the_webhook_reviews_what_the_service_of_the_leader_is_sent() -> None:
     (registration,) = documents("webhook.yaml")
-    deployment, service = documents("deployment.yaml")
+    _, service, deployment = documents("deployment.yaml")
 
     hook = registration["webhooks"][0]
     assert hook["clientConfig"]["service"]["name"] == service["metadata"]["name"]

@@ -106,7 +106,7 @@ def test_what_is_granted_is_what_is_used(tmp_path: Path) -> None:
 
 
 def test_ports_names_and_files_are_those_of_the_configuration() -> None:
-    deployment, service = documents("deployment.yaml")
+    _, service, deployment = documents("deployment.yaml")
     (policy,) = documents("networkpolicy.yaml")
     pod = deployment["spec"]["template"]
     (container,) = pod["spec"]["containers"]

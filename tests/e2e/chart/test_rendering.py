@@ -1,0 +1,107 @@
+"""What Helm renders from valid values, and how it rejects invalid ones."""
+
+import pytest
+import yaml
+
+from springtide import __version__
+from springtide.state.registry import PlacementPolicies, build_families, default_device_config
+from tests.e2e.support.helm_cluster import helm
+from tools.chart import CHART, generated_files
+
+pytestmark = pytest.mark.e2e
+ALL = f"--values={CHART}/ci/all-values.yaml"
+
+
+def render(*arguments):
+    text = helm("template", "springtide", CHART, "--namespace=gpu", ALL, *arguments).stdout
+    documents = yaml.load_all(text, yaml.CSafeLoader)
+    return {(e["kind"], e["metadata"]["name"].removeprefix("springtide-")): e for e in documents}
+
+
+def pod_spec(objects, name):
+    return objects["Deployment", name]["spec"]["template"]["spec"]
+
+
+def test_generated_files_are_current():
+    stale = [path.name for path, text in generated_files() if path.read_text("utf-8") != text]
+
+    assert not stale, "run `make chart`"
+
+
+def test_lint_passes():
+    assert "0 chart(s) failed" in helm("lint", "--strict", CHART, ALL).stdout
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "image.repository=",
+        "extendr=1",
+        "extender.replicas=-1",
+        "extender.config.preemption.evcit=true",
+        "extender.config.gpuSchedulerPolicy=tight",
+        "extender.config.bindAddress=:1",
+        "simulation.config.limits.sessions=many",
+        "autoscaler.cloudProvider=",
+        "autoscaler.flags.scan-intervall=1s",
+        "gang.schedulerName=A B",
+        "replicasAdapter.config.prometheus.uri=x",
+        "replicasGuard.failurePolicy=fail",
+        "certificates.mode=acme",
+        "vendors={voodoo}",
+    ],
+)
+def test_a_wrong_value_fails_with_its_key(setting):
+    result = helm("template", CHART, ALL, f"--set={setting}", check=False)
+
+    assert result.returncode
+    assert all(key in result.stderr for key in setting.partition("=")[0].split("."))
+
+
+@pytest.mark.parametrize("suffix", ["-eks-5d4a308", "-gke.1200", "+k3s1"])
+def test_images_follow_the_package_and_the_cluster(suffix):
+    objects = render(f"--kube-version=v1.33.4{suffix}")
+
+    images = [each["image"] for each in pod_spec(objects, "extender")["containers"]]
+
+    assert [each.partition(":")[2] for each in images] == [__version__, "v1.33.4"]
+
+
+@pytest.mark.parametrize("vendors", [["nvidia"], list(default_device_config())])
+def test_kube_scheduler_leaves_exactly_the_configured_resources_to_the_extender(vendors):
+    files = render(f"--set=vendors={{{','.join(vendors)}}}")["ConfigMap", "extender"]["data"]
+
+    families = build_families(yaml.safe_load(files["device-config.yaml"]), PlacementPolicies())
+    managed = yaml.safe_load(files["scheduler.yaml"])["extenders"][0]["managedResources"]
+
+    names = {name for each in families.values() for name in each.resource_names()}
+    assert {each["name"] for each in managed} == names
+
+
+def test_cert_manager_issues_every_secret_and_injects_every_ca():
+    objects = render("--set=certificates.mode=certManager")
+
+    assert "caBundle" not in str(objects)
+    for kind, name, component in (
+        ("MutatingWebhookConfiguration", "extender", "extender"),
+        ("ValidatingWebhookConfiguration", "replicas-guard", "replicas-guard"),
+        ("APIService", "v1beta1.external.metrics.k8s.io", "replicas-adapter"),
+    ):
+        source = objects[kind, name]["metadata"]["annotations"]["cert-manager.io/inject-ca-from"]
+        certificate = objects["Certificate", source.removeprefix("gpu/springtide-")]["spec"]
+        assert certificate["dnsNames"] == [f"springtide-{component}.gpu.svc"]
+        assert certificate["secretName"] in str(pod_spec(objects, component)["volumes"])
+
+
+def test_a_component_overrides_the_common_settings():
+    objects = render("--set=common.nodeSelector.a=x,gang.nodeSelector.b=y,gang.replicas=1")
+
+    assert pod_spec(objects, "extender")["nodeSelector"] == {"a": "x"}
+    assert pod_spec(objects, "gang")["nodeSelector"] == {"b": "y"}
+    assert ("PodDisruptionBudget", "gang") not in objects
+
+
+def test_a_disabled_component_leaves_no_object_or_alert():
+    objects = render("--set=gang.enabled=false,monitoring.dashboard=false")
+
+    assert "springtide-gang" not in str(objects)

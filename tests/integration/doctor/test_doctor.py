@@ -1,0 +1,169 @@
+"""Each check of `springtide doctor`, on a healthy cluster with one defect."""
+
+import asyncio
+import base64
+import json
+import socket
+from copy import deepcopy
+from datetime import UTC, datetime
+
+import pytest
+import trustme
+
+from springtide.apps.doctor.probes import ClusterProbes
+from springtide.apps.doctor.run import diagnose
+from springtide.cli.main import run
+from springtide.edge.kube import ApiBackoff, ApiResponse
+from springtide.edge.machine import SeededRng
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.harness.deploy_extender import documents
+
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+BUNDLE = base64.b64encode(trustme.CA().cert_pem.bytes()).decode()
+REGISTER = "hami.io/node-nvidia-register"
+KINDS = {"nodes": "NodeList", "pods": "PodList", "configmaps": "ConfigMapList"}
+
+
+class Cluster:
+    """An API transport that serves the objects of deploy/extender, one GPU node and one pod."""
+
+    def __init__(self):
+        self.version, self.now = "v1.37.0-eks-1", NOW
+        self.annotations = {REGISTER: "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"}
+        status = {"allocatable": {"cpu": "8", "pods": "9", "nvidia.com/gpu": "10"}}
+        self.nodes = [{"metadata": {"name": "a", "annotations": self.annotations}, "status": status}]
+        self.pods, self.apiservices, self.validatingwebhookconfigurations = [], [], []
+        self.configmaps = documents("configuration.yaml")
+        self.deployments = [e for e in documents("deployment.yaml") if e["kind"] == "Deployment"]
+        self.deployments[0]["status"] = {"availableReplicas": 1}
+        self.mutatingwebhookconfigurations = documents("webhook.yaml")
+        self.client = self.mutatingwebhookconfigurations[0]["webhooks"][0]["clientConfig"]
+        self.client["caBundle"] = BUNDLE
+        self.add_pod("first")
+
+    def add_pod(self, name, allocation="GPU-a,NVIDIA,10000,10:;"):
+        annotations = {"hami.io/vgpu-devices-allocated": allocation, "hami.io/vgpu-node": "a"}
+        metadata = {"name": name, "namespace": "default", "uid": name}
+        limits = {"nvidia.com/gpu": "1", "nvidia.com/gpumem": "10000"}
+        container = {"name": "c", "resources": {"limits": limits, "requests": limits}}
+        self.pods.append({
+            "metadata": {**metadata, "annotations": annotations if allocation else {}},
+            "spec": {"nodeName": "a", "containers": [container]},
+            "status": {"phase": "Running"},
+        })  # fmt: skip
+
+    def add_deployment(self, name, *args):
+        added = deepcopy(self.deployments[0])
+        added["metadata"] |= {"name": name, "labels": {"app.kubernetes.io/name": name}}
+        added["spec"]["template"]["spec"]["containers"] = [{"image": f"x/{name}:1", "args": args}]
+        self.deployments.append(added)
+
+    def edit(self, old, new):
+        files = self.configmaps[0]["data"]
+        files["scheduler.yaml"] = files["scheduler.yaml"].replace(old, new)
+
+    async def get(self, path, query):
+        plural = path.rpartition("/")[2]
+        page = {"kind": KINDS.get(plural, "List"), "apiVersion": "v1", "metadata": {}}
+        return respond({**page, "items": getattr(self, plural)})
+
+    async def send(self, request):
+        if request.path.endswith("/pods"):
+            assert ("dryRun", "All") in request.query
+            return respond({"spec": {"schedulerName": "hami-scheduler"}})
+        if request.path.endswith("/subjectaccessreviews"):
+            return respond({"status": {"allowed": True}})
+        assert (request.method, request.path) == ("GET", "/version")
+        return respond({"gitVersion": self.version})
+
+    def report(self):
+        probes = ClusterProbes(self, ApiBackoff(rng=SeededRng(0)))
+        return asyncio.run(diagnose(probes, namespace="default", now_s=self.now.timestamp()))
+
+
+def respond(body):
+    return ApiResponse(status=200, body=json.dumps(body).encode())
+
+
+def annotate(key, value):
+    return lambda cluster: cluster.annotations.update({key: value})
+
+
+def sample_a_large_cluster(cluster):
+    cluster.nodes += [{"metadata": {"name": f"n{index}"}} for index in range(100)]
+    cluster.edit("percentageOfNodesToScore: 100", "")
+
+
+def test_a_healthy_cluster_with_a_fresh_lock_has_no_findings():
+    cluster = Cluster()
+    cluster.annotations["hami.io/mutex.lock"] = "2025-12-31T23:59:00Z,default,first"
+
+    report = cluster.report()
+
+    assert (report.findings, report.notes, report.components) == ((), (), ("extender",))
+
+
+@pytest.mark.parametrize(
+    ("check", "text", "damage"),
+    [
+        ("versions", "tag to v1.33.1", lambda c: setattr(c, "version", "v1.33.1+k3s1")),
+        ("versions", "1.30 to 1.37", lambda c: setattr(c, "version", "v1.38.0")),
+        ("availability", "No replica", lambda c: c.deployments[0].pop("status")),
+        ("configuration", "same card", lambda c: c.add_deployment("springtide-extender")),
+        ("configuration", "sample", sample_a_large_cluster),
+        ("configuration", "httpTimeout", lambda c: c.edit("30s", "soon")),
+        ("webhook", "not registered", lambda c: c.mutatingwebhookconfigurations.clear()),
+        ("certificates", "no valid", lambda c: c.client.pop("caBundle")),
+        ("certificates", "only until", lambda c: setattr(c, "now", NOW.replace(year=9000))),
+        ("registration", "Node/a", annotate(REGISTER, "[{")),
+        ("vendors", "node-dcu-register", annotate("hami.io/node-dcu-register", "")),
+        ("managed-resources", "gpumem", lambda c: c.edit('gpumem"', 'other"')),
+        ("locks", "60 minutes", annotate("hami.io/mutex.lock", "2025-12-31T23:00:00Z,a,b")),
+        ("locks", "invalid", annotate("hami.io/mutex.lock", "yesterday")),
+        ("allocations", "20000 of 16000 MiB", lambda c: c.add_pod("second")),
+        ("allocations", "without a HAMi allocation", lambda c: c.add_pod("second", "")),
+    ],
+)
+def test_a_defect_gives_one_finding(check, text, damage):
+    cluster = Cluster()
+    damage(cluster)
+
+    (finding,) = cluster.report().findings
+
+    assert finding.check == check
+    assert text in str(finding)
+
+
+@pytest.mark.parametrize("other", ["cluster-autoscaler", "karpenter/controller"])
+@pytest.mark.parametrize(
+    ("flag", "count"),
+    [("--cloud-provider=placeholder", 0), ("--dry-run", 0), ("--dry-run=false", 1)],
+)
+def test_another_autoscaler_conflicts_only_with_an_active_one(other, flag, count):
+    cluster = Cluster()
+    cluster.add_deployment(other)
+    assert other in cluster.report().notes[0]
+
+    cluster.add_deployment("springtide-autoscaler", flag)
+
+    assert [each.check for each in cluster.report().findings] == ["autoscaler"] * count
+
+
+def test_another_metrics_server_conflicts_once_the_adapter_is_installed():
+    cluster = Cluster()
+    metadata = {"name": "v1beta1.external.metrics.k8s.io"}
+    cluster.apiservices = [{"metadata": metadata, "spec": {"service": {"name": "keda"}}}]
+    assert "keda" in cluster.report().notes[0]
+
+    cluster.add_deployment("springtide-replicas-adapter")
+
+    assert [each.check for each in cluster.report().findings] == ["metrics-adapter"]
+
+
+def test_an_unreachable_cluster_exits_with_3(tmp_path, capsys):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        path = kubeconfig(tmp_path / "config", f"http://127.0.0.1:{unused.getsockname()[1]}")
+
+        assert run(["doctor", "--kubeconfig", path]) == 3
+    assert "cannot be reached" in capsys.readouterr().err
