@@ -39,7 +39,7 @@ def test_no_card_is_overbooked_with_pods_in_flight(planes):
     nodes = [gpu_node(f"gpu-{index}") for index in range(4)]
     with helm_cluster(planes, "privileged") as cluster, running_fleet(cluster.plane, nodes):
         plane = cluster.plane
-        cluster.helm("install", "hami", CHART, "--no-hooks")
+        cluster.helm("install", "hami", CHART, "--no-hooks", "--set=devicePlugin.enabled=false")
         issue_certificate(cluster)
         assert start(cluster) == [HAMI]
         assert doctor(plane) == []
