@@ -19,9 +19,11 @@ from springtide.engine.scaleup.estimation_context import EstimationContext, prep
 from springtide.engine.scaleup.estimator import NodeEstimate, estimate
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
 from springtide.engine.scaleup.inputs import CandidateGroup, ScaleUpInput, build_limiter
+from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
 from springtide.engine.scaleup.min_size import CLUSTER_FULL
 from springtide.engine.scaleup.plan_state import PlanState
 from springtide.engine.scaleup.plan_types import PlanInput, SizedGroup
+from springtide.engine.scaleup.quotas import CapacityTracker
 from springtide.engine.scaleup.unschedulable import (
     LIMIT,
     GroupEvaluation,
@@ -50,23 +52,20 @@ class GroupEvaluator:
         self._existing = overlay.ledger.count
         self.starts: dict[str, EstimationContext] = {}
         self._estimates: dict[tuple[object, ...], NodeEstimate] = {}
-        self.is_moving = _reads_others(situation) or self._share_devices()
+        classes = Counter(map(situation.classifier.classify, situation.pending))
+        self.is_moving = _reads_others(situation, classes) or self._share_devices(classes)
         """Whether one round's placements can change filter results for the remaining pods."""
-        self._limited = Counter(
-            each for each in map(situation.classifier.classify, situation.pending) if each.quota
-        )
+        self._limited = {each: count for each, count in classes.items() if each.quota}
         self.is_counted = bool(self._limited)
         """Whether one round's placements can exhaust a quota that the remaining pods need."""
 
-    def _share_devices(self) -> bool:
+    def _share_devices(self, classes: Iterable[PodClass]) -> bool:
         """Return whether a device allocation can affect pods on other nodes."""
-        tables, classify = self._tables, self._situation.classifier.classify
-        may_claim = (
-            pod
-            for pod in self._situation.pending
-            if pod.spec.device_claims or tables.has_shared_devices
+        return any(
+            self._tables.reads_elsewhere(each)
+            for each in classes
+            if each.framework.spec.device_claims or self._tables.has_shared_devices
         )
-        return any(tables.reads_elsewhere(classify(pod)) for pod in may_claim)
 
     def ask(self, pods: Iterable[Pod]) -> None:
         """Evaluate the pods on each group's template node, unless the results are cached."""
@@ -104,11 +103,51 @@ class GroupEvaluator:
             candidates=self._candidates(),
             waiting=remaining,
             tracker=self._course.tracker,
-            node_count=self._overlay.ledger.count,
+            node_count=self._node_count(),
             estimator=self._estimate,
             bounds=self._situation.bounds,
             manner=self._situation.manner,
         )
+
+    def upcoming_input(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
+        """Return a choice among the unused upcoming nodes, to which no limit applies any more.
+
+        They are packed by the estimator that requested them, so the same pods need no further node.
+        """
+        candidates = [
+            replace(
+                self._candidate(item),
+                group=replace(item.group, min_size=0, max_size=item.size, is_zero_or_max=False),
+                closed=None,
+            )
+            for item in self._situation.groups
+            if self._course.sizes[item.group.name] < item.size
+        ]
+        return ScaleUpInput(
+            candidates=candidates,
+            waiting=remaining,
+            tracker=CapacityTracker(()),
+            node_count=0,
+            estimator=self._estimate_upcoming,
+        )
+
+    def _estimate_upcoming(
+        self, candidate: CandidateGroup, helped: Sequence[PodBatch], _: Sequence[CandidateGroup]
+    ) -> NodeEstimate:
+        unused = EstimationThreshold(candidate.group.max_size - candidate.size)
+        limiter = EstimationLimiter([unused], self._situation.clock)
+        with self._overlay.trial():
+            return estimate(helped, self.starts[candidate.group.name], limiter)
+
+    def _node_count(self) -> int:
+        """Return the size of the cluster, including requested nodes that are not in the ledger."""
+        ledger, sizes = self._overlay.ledger, self._course.sizes
+        requested = sum(
+            item.absent - item.upcoming + max(0, item.size - sizes[item.group.name])
+            for item in self._situation.groups
+            if item.absent
+        )
+        return ledger.count - len(ledger.vacant) + requested
 
     def _candidates(self) -> list[CandidateGroup]:
         return [self._candidate(item) for item in self._situation.groups]
@@ -120,6 +159,7 @@ class GroupEvaluator:
             size=self._course.sizes[item.group.name],
             template=item.template,
             verdicts={} if start is None else start.verdicts,
+            closed=item.closed,
         )
 
     def _estimate(
@@ -138,7 +178,7 @@ class GroupEvaluator:
         is_cacheable = not (bounds.nodes_total_max or self.is_moving or self.is_counted)
         if known is not None and is_cacheable:
             return known
-        count = self._overlay.ledger.count
+        count = self._node_count()
         bounded = build_limiter(
             candidate, similar, bounds=bounds, node_count=count, clock=self._situation.clock
         )
@@ -207,7 +247,7 @@ class GroupEvaluator:
         if skipped is not None:
             return skipped
         total_max = self._situation.bounds.nodes_total_max
-        if 0 < total_max <= self._overlay.ledger.count:
+        if 0 < total_max <= self._node_count():
             return CLUSTER_FULL
         reason = "estimation time limit reached"
         if self._course.is_cut_off:
@@ -217,12 +257,11 @@ class GroupEvaluator:
         return Rejection(rule=LIMIT, reasons=(reason,))
 
 
-def _reads_others(situation: PlanInput) -> bool:
+def _reads_others(situation: PlanInput, classes: Iterable[PodClass]) -> bool:
     """Return whether any pending or template pod has inter-pod constraints."""
     templates = [
         item.template for item in situation.groups if isinstance(item.template, NodeTemplate)
     ]
-    classes = map(situation.classifier.classify, situation.pending)
     return any(each.framework.reads_others for each in classes) or has_inter_pod_constraints(
         pod.spec for template in templates for pod in template.pods
     )

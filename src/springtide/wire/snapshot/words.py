@@ -17,7 +17,7 @@ WELL_KNOWN: Final = workloads.NAMES | word_set("""
     default kubernetes kube-system kube-public kube-node-lease system-node-critical
     system-cluster-critical default-scheduler hami-scheduler volcano scheduler-plugins-scheduler
     linux windows amd64 arm64 ppc64le s390x riscv64 virtual-kubelet
-    true false True False TRUE FALSE on off yes no ignore success failed allocating
+    true false True False TRUE FALSE on off yes no ignore success failed allocating on-completion
     binpack spread numa mutex topology-aware hami-core mig mps rbd
     online offline best-effort fixed-share burst-share die card
     filter prioritize bind preempt string int bool version metadata.name * 0.0.0.0 :: 127.0.0.1 ::1
@@ -28,7 +28,7 @@ WELL_KNOWN: Final = workloads.NAMES | word_set("""
 
 API_WORDS: Final = word_set("""
     Pending Running Succeeded Failed Unknown Complete Completed Suspended SuccessCriteriaMet
-    FailureTarget Active Terminating NotTerminating Available Bound Released Lost Inqueue
+    FailureTarget Active Terminating NotTerminating Available Bound Released Lost Inqueue Memory
     Ready MemoryPressure DiskPressure PIDPressure NetworkUnavailable Initialized ContainersReady
     PodScheduled PodReadyToStartContainers PodResizePending PodResizeInProgress Infeasible Deferred
     DisruptionTarget PreemptionByScheduler Unschedulable SchedulingGated SchedulerError
@@ -49,6 +49,8 @@ _KEY_PARTS: Final = word_set("""
     eksctl enflame gitee gke google habana hami huawei hygon iluvatar intel io jobset k8s karpenter
     kops kserve kubeflow kubernetes kunlunxin leaderworkerset metax mindxdl mthreads nvidia org ray
     serving sh sigs springtide tech trainer vastaitech volcano x
+
+    disabled disrupt do down evict local replica safe scale
 
     accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend attachable
     autoscaler batch beta bi bind biren bound by capacity capacitytype category class clients

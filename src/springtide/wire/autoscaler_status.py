@@ -1,0 +1,113 @@
+"""The autoscaler's status document, stored under the key `status` of a ConfigMap.
+
+It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `upcoming`, `waitingFor` and
+`unremovable` are additions.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from typing import Annotated, Final
+
+import msgspec
+import yaml as pyyaml
+
+from springtide.wire import yaml
+from springtide.wire.errors import InvalidDocumentError
+
+KEY: Final = "status"
+_Seconds = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
+
+
+class _Section(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
+    pass
+
+
+class StatusCondition(_Section, frozen=True, kw_only=True):
+    """The health, scale-up or scale-down condition of the cluster or a group."""
+
+    status: str = ""
+    node_counts: dict[str, object] = {}
+    cloud_provider_target: int | None = None
+    min_size: int | None = None
+    max_size: int | None = None
+    backoff_info: dict[str, str] = {}
+    upcoming: int = 0
+    waiting_for: str = ""
+    candidates: int = 0
+    unremovable: dict[str, int] = {}
+    last_probe_time: str | None = None
+    last_transition_time: str | None = None
+
+
+class ScopeStatus(_Section, frozen=True, kw_only=True):
+    """The conditions of a node group or, without a name, of the cluster."""
+
+    name: str = ""
+    health: StatusCondition = StatusCondition()
+    scale_up: StatusCondition = StatusCondition()
+    scale_down: StatusCondition = StatusCondition()
+
+
+class StoredBackoff(_Section, frozen=True, kw_only=True):
+    """A backoff that the next leader resumes. `until` is in Unix seconds."""
+
+    until: _Seconds
+    seconds: _Seconds
+    error_code: str
+    error_message: str = ""
+
+
+class PendingPods(_Section, frozen=True, kw_only=True):
+    """Pods that no scale-up helps, with one of them as an example."""
+
+    count: int
+    example: str
+    message: str
+
+
+class AutoscalerStatus(_Section, frozen=True, kw_only=True):
+    """The whole document. `message` explains why the autoscaler is paused."""
+
+    time: str = ""
+    autoscaler_status: str = ""
+    message: str = ""
+    cluster_wide: ScopeStatus = ScopeStatus()
+    node_groups: tuple[ScopeStatus, ...] = ()
+    backoffs: dict[str, StoredBackoff] = {}
+    pending_pods: tuple[PendingPods, ...] = ()
+
+
+def encode_status(status: AutoscalerStatus) -> str:
+    """Return the document as YAML."""
+    dumper = getattr(pyyaml, "CSafeDumper", pyyaml.SafeDumper)
+    return pyyaml.dump(msgspec.to_builtins(status), Dumper=dumper, sort_keys=False)
+
+
+def decode_status(text: str, source: str) -> AutoscalerStatus:
+    """Read our document or that of Cluster Autoscaler 1.30 or later. Raises `DocumentError`."""
+    documents = yaml.load_documents(text.encode(), source)
+    try:
+        return msgspec.convert(documents[0].value if documents else None, AutoscalerStatus)
+    except msgspec.ValidationError as error:
+        reason = f"this is not an autoscaler status ({error}); check the name of the ConfigMap."
+        raise InvalidDocumentError(source, line=0, field=f"data.{KEY}", reason=reason) from error
+
+
+def describe_activity(status: AutoscalerStatus) -> Iterator[str]:
+    """Yield a sentence for each thing that delays or blocks a scale-up."""
+    if status.message:
+        yield status.message
+    for group in status.node_groups:
+        activity = group.scale_up
+        if info := activity.backoff_info:
+            stored = status.backoffs.get(group.name)
+            until = (
+                f" until {datetime.fromtimestamp(stored.until, UTC):%H:%M} UTC" if stored else ""
+            )
+            why = info.get("errorMessage") or info.get("errorCode", "")
+            yield f"{group.name} is in backoff{until}: {why.removesuffix('.')}."
+        if activity.status == "InProgress":
+            detail = f" ({activity.waiting_for})" if activity.waiting_for else ""
+            yield f"{group.name} is scaling up to size {group.health.cloud_provider_target}{detail}."
+        elif activity.status == "Unhealthy":
+            yield f"{group.name} is not scaled up, because too many of its nodes are unready."
