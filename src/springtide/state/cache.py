@@ -28,9 +28,8 @@ from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
-from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.rejection import Rejection
-from springtide.state.assemble import queue_order
+from springtide.state.assemble import presence_of, queue_order
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.device_models import DeviceModelSelector
 from springtide.state.extenders.call_budget import ExtenderCallOptions
@@ -55,7 +54,10 @@ class ClusterCache:
     `registered` holds each node's devices. `raws` holds the JSON that HTTP extenders are sent.
     """
 
-    def __init__(self, objects: DecodedInput, policies: PlacementPolicies) -> None:
+    def __init__(
+        self, objects: DecodedInput, policies: PlacementPolicies, *, with_preferences: bool = False
+    ) -> None:
+        self.with_preferences = with_preferences
         self.version = 0
         self.nodes: dict[str, Node] = {}
         self.pods: dict[str, Pod] = {}
@@ -215,7 +217,7 @@ class ClusterCache:
         self.sync()
         self._ledger.namespaces = objects.namespaces
         self._ledger.hami_nodes = selector.nodes.with_templates(groups)
-        members = queue_order(self._gang_pods.values(), ())
+        members = queue_order(self._gang_pods.values() if waiting else (), ())
         placed, _, _ = partition_pods(members, self.nodes, objects.device_objects)
         gangs = collect_gangs(members, objects.pod_groups, placed=placed, waiting=waiting)
         return ClusterSnapshot(
@@ -315,12 +317,11 @@ class ClusterCache:
         self._loads += 1
 
     def _holding(self, pod: Pod, row: int) -> Holding:
-        keys = self._label_keys
         return bound_holding(
             pod,
             row,
             shares=shares_of(self._ledger, pod, row, self.families, []) if pod.annotations else (),
-            presence=None if keys is None else to_indexed_pod(pod, keys),
+            presence=presence_of(pod, self._label_keys, with_preferences=self.with_preferences),
             charges=charges_of(pod, self.families, quotas=self._ledger.quotas),
         )
 

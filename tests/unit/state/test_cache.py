@@ -139,3 +139,21 @@ def test_a_watch_is_stale_until_it_has_caught_up_and_unserved_kinds_are_empty():
             assert informers.stale_reason == reason
 
     watch(PartialCluster(), scenario)
+
+
+def test_mindcluster_reports_are_applied_one_by_one():
+    store, kind = ObjectStore(), ("", "configmaps")
+    for namespace, node in (("kube-system", "a"), ("kube-system", "b"), ("tenant", "c")):
+        metadata = {"name": f"mindx-dl-deviceinfo-{node}", "labels": {"mx-consumer-cim": "true"}}
+        store.create(kind, namespace, {"metadata": metadata, "data": {"DeviceInfoCfg": "{}"}})
+
+    async def scenario(informers):
+        first, second = informers.flush().objects.config_maps
+
+        store.delete(kind, "kube-system", first.name, {})
+        await asyncio.sleep(1)
+
+        (left,) = informers.flush().objects.config_maps
+        assert left is second
+
+    watch(MemoryCluster(store), scenario)

@@ -1,7 +1,7 @@
 """The complete list of API resources read from a live cluster, as a reference for RBAC.
 
-Secrets and Events are never read. ConfigMaps are limited to those of HAMi's scheduler and Cluster
-Autoscaler's status.
+Secrets and Events are never read. ConfigMaps are limited to those of HAMi's and Volcano's
+schedulers, MindCluster's health reports and Cluster Autoscaler's status.
 """
 
 from typing import Final
@@ -46,6 +46,8 @@ STORAGE: Final = "storage.k8s.io"
 CLAIMS: Final = "resource.k8s.io"
 CLAIM_VERSIONS: Final = ("v1", "v1beta2", "v1beta1")
 SPRINGTIDE_GROUP: Final = "springtide.io"
+MINDCLUSTER_SELECTORS: Final = ("mx-consumer-cim=true", "mx-consumer-volcano=true")
+VOLCANO_CONFIG_MAP: Final = "volcano-scheduler-configmap"
 HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 """The label on the scheduler's ConfigMaps in any release of HAMi's chart."""
 
@@ -125,6 +127,7 @@ RESOURCES: Final = (
         versions=("v1beta1",),
         is_optional=True,
     ),
+    _custom("scheduling.volcano.sh", "Queue", ("v1beta1",)),
     ApiResource(
         kind="DeviceTaintRule",
         plural="devicetaintrules",
@@ -132,10 +135,13 @@ RESOURCES: Final = (
         versions=("v1", "v1beta2", "v1alpha3"),
         is_optional=True,
     ),
-    ApiResource(kind="ConfigMap", plural="configmaps", selector=HAMI_SELECTOR),
     *(
-        ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={name}")
-        for name in STATUS_CONFIG_MAPS
+        ApiResource(kind="ConfigMap", plural="configmaps", selector=each)
+        for each in (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
+    ),
+    *(
+        ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={each}")
+        for each in (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP)
     ),
     _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
     _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),
