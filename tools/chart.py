@@ -112,7 +112,7 @@ def values_schema():
 
 
 def config_schema(struct):
-    (root,), definitions = msgspec.json.schema_components([struct], ref_template="{name}")
+    (root,), definitions = msgspec.json.schema_components([struct], ref_template="{name}", schema_hook=lambda _: {"description": "any"})
 
     def inline(node):
         if isinstance(node, list):

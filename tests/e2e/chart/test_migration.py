@@ -77,7 +77,7 @@ def start(cluster):
     """Run the program of the Deployment's image, and return it."""
     containers = cluster.get(f"{DEPLOYMENTS}/{NAME}")["spec"]["template"]["spec"]["containers"]
     program = SCHEDULER if containers[1]["image"] == "registry.invalid/springtide:1" else [HAMI]
-    cluster.start(NAME, program)
+    cluster.start(NAME, scheduler=program)
     eventually(lambda: cluster.backend(cluster.get(f"{CORE}/services/{NAME}"), 443), bool)
     return program
 

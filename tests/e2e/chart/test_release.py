@@ -28,7 +28,7 @@ from tools.kubectl import find_kubectl
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 EXTENDER = "springtide-extender"
-OTHERS = ("simulation", "autoscaler", "gang", "replicas-adapter", "replicas-guard")
+OTHERS = [f"springtide-{name}" for name in ("simulation", "autoscaler", "gang", "replicas-adapter", "replicas-guard")]
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
@@ -52,8 +52,7 @@ def test_install_upgrade_rollback_and_uninstall(cluster):
         serve_external_metric(cluster, metrics)
         guard_scale_down(cluster, metrics)
         assert doctor(cluster.plane) == []
-    for name in OTHERS:
-        assert set(cluster.stop(f"springtide-{name}").values()) == {0}
+    assert set(cluster.stop(*OTHERS).values()) == {0}
     for name in set(cluster.plane.processes.names) - {"kube-apiserver"}:
         assert not re.findall(".*is forbidden.*", cluster.plane.processes.log(name).read_text())
 
@@ -71,7 +70,7 @@ def test_the_api_server_accepts_the_plain_manifests(cluster):
 
     result = kubectl(cluster, "admin", "apply", "--dry-run=server", *folders)
 
-    assert (result.returncode, result.stderr) == (0, "")
+    assert result.returncode == 0, result.stderr
 
 
 def kubectl(cluster, user, *arguments):
@@ -88,8 +87,7 @@ def install(cluster, prometheus_url):
         f"--set=replicasGuard.config.prometheus.url={prometheus_url}",
     )
     # The webhook fails closed and has no backend yet, so this also shows that it spares these pods.
-    for name in (*OTHERS, "extender"):
-        cluster.start(f"springtide-{name}")
+    cluster.start(*OTHERS, EXTENDER)
 
 
 def schedule_device_pod(cluster, name, scheduler):

@@ -8,7 +8,9 @@ and port name, so webhooks and APIServices are used unchanged, with their certif
 import asyncio
 import base64
 import json
+import os
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -31,7 +33,7 @@ CORE = f"/api/v1/namespaces/{NAMESPACE}"
 DEPLOYMENTS = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments"
 SCHEDULER = [sys.executable, str(Path(__file__).parents[3] / "deploy/image/scheduler")]
 MERGE = "application/merge-patch+json"
-START_S = 180
+TIMEOUT_S = 180
 
 
 def helm(*arguments, check=True):
@@ -59,25 +61,30 @@ class HelmCluster:
         body = {"spec": {"audiences": audiences}}
         return self.plane.create(f"{CORE}/serviceaccounts/{account}/token", body)["status"]["token"]
 
-    def start(self, name, scheduler=SCHEDULER):
-        """Create one pod of a Deployment, run its containers and wait for their probes."""
-        template = self.get(f"{DEPLOYMENTS}/{name}")["spec"]["template"]
-        template["metadata"]["name"] = name
-        spec = self.plane.create(f"{CORE}/pods", template)["spec"]
+    def start(self, *names, scheduler=SCHEDULER):
+        """Create one pod of each Deployment, run its containers and wait for their probes."""
         programs = {"springtide": [EXECUTABLE], "scheduler": scheduler}
-        for container in spec["containers"]:
-            self._run(name, spec, container, programs)
-        for container in spec["containers"]:
+        counts = dict.fromkeys(("replicas", "readyReplicas", "availableReplicas"), 1)
+        started = []
+        for name in names:
+            deployment = self.patch(f"{DEPLOYMENTS}/{name}/status", {"status": counts})
+            template = deployment["spec"]["template"]
+            template["metadata"]["name"] = name
+            spec = self.plane.create(f"{CORE}/pods", template)["spec"]
+            for container in spec["containers"]:
+                self._run(name, spec, container, programs)
+                started.append((name, container))
+        for name, container in started:
             for probe in {"livenessProbe", "readinessProbe"} & container.keys():
                 self._wait(name, container, container[probe]["httpGet"])
-        counts = dict.fromkeys(("replicas", "readyReplicas", "availableReplicas"), 1)
-        self.patch(f"{DEPLOYMENTS}/{name}/status", {"status": counts})
 
-    def stop(self, name, **how):
-        """Delete a pod and return the exit code of each container."""
-        containers = self.plane.ask("DELETE", f"{CORE}/pods/{name}")["spec"]["containers"]
-        names = [each["name"] for each in containers]
-        return {each: self.plane.processes.stop(each, **how) for each in names}
+    def stop(self, *names, how=signal.SIGTERM):
+        """Delete pods and return the exit code of each container."""
+        pods = [self.plane.ask("DELETE", f"{CORE}/pods/{name}") for name in names]
+        containers = [each["name"] for pod in pods for each in pod["spec"]["containers"]]
+        for each in containers:
+            os.kill(self.plane.processes.process_id(each), how)
+        return {each: self.plane.processes.ended(each, limit_s=TIMEOUT_S) for each in containers}
 
     def backend(self, service, port):
         """Return the local port behind a Service's port, or None if it selects no pod."""
@@ -169,7 +176,7 @@ class HelmCluster:
                 with suppress(httpx2.TransportError):
                     return client.get(url).is_success
 
-            self.plane.processes.wait_until(passes, url, name=container["name"], limit_s=START_S)
+            self.plane.processes.wait_until(passes, url, name=container["name"], limit_s=TIMEOUT_S)
 
 
 def _named_ports(containers):

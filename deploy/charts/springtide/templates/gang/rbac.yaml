@@ -7,7 +7,7 @@
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
   - apiGroups: [scheduling.k8s.io, scheduling.x-k8s.io, scheduling.volcano.sh]
     resources: [podgroups, podgroups/status]
-    verbs: [patch]
+    verbs: [get, patch]
 {{ include "springtide.role" (list . "") }}
   {{- include "springtide.leaseRules" .schedulerName | nindent 2 }}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
