@@ -28,7 +28,10 @@ from tools.kubectl import find_kubectl
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 
 EXTENDER = "springtide-extender"
-OTHERS = [f"springtide-{name}" for name in ("simulation", "autoscaler", "gang", "replicas-adapter", "replicas-guard")]
+OTHERS = [
+    f"springtide-{name}"
+    for name in ("simulation", "autoscaler", "gang", "replicas-adapter", "replicas-guard")
+]
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
@@ -142,7 +145,9 @@ def serve_external_metric(cluster, metrics):
     slices = f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices"
     cluster.plane.create(slices, endpoints)
     path = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io"
-    eventually(lambda: cluster.get(path)["status"]["conditions"], lambda c: c[0]["status"] == "True")
+    eventually(
+        lambda: cluster.get(path)["status"]["conditions"], lambda c: c[0]["status"] == "True"
+    )
     metrics.put_member("hpa_expect_replicas", 4, member="chat-0", namespace="default")
     path = "/apis/external.metrics.k8s.io/v1beta1/namespaces/default/hpa_expect_replicas"
     request = f"--raw={path}?labelSelector=hpa_target_name=chat"

@@ -105,3 +105,18 @@ def test_a_disabled_component_leaves_no_object_or_alert():
     objects = render("--set=gang.enabled=false,monitoring.dashboard=false")
 
     assert "springtide-gang" not in str(objects)
+
+
+def test_false_zero_and_large_values_reach_the_components():
+    objects = render(
+        "--set=extender.config.access.whyEnabled=false,autoscaler.flags.ok-total-unready-count=0"
+    )
+
+    assert "whyEnabled: false" in objects["ConfigMap", "extender"]["data"]["extender.yaml"]
+    assert set(pod_spec(objects, "autoscaler")["containers"][0]["args"]) >= {
+        "--scale-down-enabled=false",
+        "--ok-total-unready-count=0",
+        "--max-nodes-total=1000000",
+        "--startup-taint=a",
+        "--startup-taint=b",
+    }

@@ -31,7 +31,9 @@ class Cluster:
         self.version, self.now = "v1.37.0-eks-1", NOW
         self.annotations = {REGISTER: "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"}
         status = {"allocatable": {"cpu": "8", "pods": "9", "nvidia.com/gpu": "10"}}
-        self.nodes = [{"metadata": {"name": "a", "annotations": self.annotations}, "status": status}]
+        self.nodes = [
+            {"metadata": {"name": "a", "annotations": self.annotations}, "status": status}
+        ]
         self.pods, self.apiservices, self.validatingwebhookconfigurations = [], [], []
         self.configmaps = documents("configuration.yaml")
         self.deployments = [e for e in documents("deployment.yaml") if e["kind"] == "Deployment"]
