@@ -9,10 +9,11 @@ import msgspec
 
 from springtide.apps.doctor.report import Finding
 from springtide.edge.cluster import errors
+from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.pagination import list_pages
 from springtide.edge.kube.retry import ApiBackoff
 from springtide.edge.kube.status_errors import object_error
-from springtide.edge.kube.transport import ApiRequest, ApiTransport
+from springtide.edge.kube.transport import ApiRequest
 from springtide.wire.k8s import installation
 from springtide.wire.k8s.api_resources import ApiResource
 
@@ -38,7 +39,7 @@ CORE_PERMISSIONS: Final = {
 class ClusterProbes:
     """Collects `findings`, including one for each check that the user is not allowed to run."""
 
-    def __init__(self, transport: ApiTransport, backoff: ApiBackoff) -> None:
+    def __init__(self, transport: KubeConnection, backoff: ApiBackoff) -> None:
         self._transport = transport
         self._backoff = backoff
         self.findings: list[Finding] = []
