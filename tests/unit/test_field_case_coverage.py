@@ -1,7 +1,4 @@
-"""Every reported production problem has a test or a stated exclusion.
-
-Cases are found by test name (`test_fc_012_...`) or parameter ID (`FC-041`).
-"""
+"""Every field case has a test that is named after its number."""
 
 import re
 from pathlib import Path
@@ -10,12 +7,6 @@ TESTS = Path(__file__).resolve().parents[1]
 LAST = 77
 NAMED = re.compile(r'(?:def test_fc_|"FC-)(\d{3})')
 
-LOOP = "is about a live autoscaler that watches nodes come and go"
-
-NOT_YET = {
-    **dict.fromkeys((47, 53, 55), LOOP),
-}
-
 
 def covered() -> set[int]:
     """Return the numbers of the cases that tests are named after."""
@@ -23,9 +14,5 @@ def covered() -> set[int]:
     return {int(number) for text in texts for number in NAMED.findall(text)}
 
 
-def test_every_field_case_has_a_test_or_a_reason_why_not() -> None:
-    assert covered() | NOT_YET.keys() == set(range(1, LAST + 1))
-
-
-def test_no_field_case_is_called_missing_that_has_a_test() -> None:
-    assert not covered() & NOT_YET.keys()
+def test_every_field_case_has_a_test() -> None:
+    assert covered() == set(range(1, LAST + 1))
