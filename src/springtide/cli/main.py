@@ -19,6 +19,7 @@ from springtide.cli.bench.command import bench
 from springtide.cli.completion.command import completion
 from springtide.cli.consolidate.command import consolidate
 from springtide.cli.demo import demo
+from springtide.cli.doctor.command import doctor
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.extender.command import extender
 from springtide.cli.gang.command import gang
@@ -74,6 +75,7 @@ springtide.add_command(autoscaler)
 springtide.add_command(replicas)
 springtide.add_command(bench)
 springtide.add_command(demo)
+springtide.add_command(doctor)
 springtide.add_command(completion)
 
 
