@@ -91,7 +91,7 @@ class GangInputBuilder:
             jobs=collect_jobs(
                 ours,
                 found.pod_groups,
-                priorities=dict(found.priorities),
+                priorities=dict(found.priority_classes),
                 schedulable={pod.uid for pod in state.picture.waiting},
                 classifier=state.classifier,
                 cache=self._jobs,

@@ -68,7 +68,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     budgets: tuple[DisruptionBudget, ...] = ()
     quotas: tuple[NamespaceQuota, ...] = ()
     pod_groups: tuple[PodGroup, ...] = ()
-    priorities: tuple[tuple[str, int], ...] = ()
+    priority_classes: tuple[tuple[str, int], ...] = ()
     queues: tuple[Queue, ...] = ()
     groups: tuple[NodeGroup, ...] = ()
     pool_objects: tuple[pool_kinds.PoolObject, ...] = ()
@@ -146,7 +146,7 @@ class _InputDecoder:
             budgets=tuple(objects.budgets.values()),
             quotas=tuple(objects.quotas.values()),
             pod_groups=objects.pod_groups,
-            priorities=objects.priorities,
+            priority_classes=objects.priorities,
             queues=tuple(objects.queues.values()),
             groups=tuple(custom.groups.values()),
             pool_objects=tuple(self._pool_objects),
