@@ -53,7 +53,7 @@ async def _by_names(nodes: int, named: int) -> list[Figure]:
     bodies = [body(index, NodeNames=world.called(named)) for index in range(CALLS + WARM_CALLS)]
     latencies = sorted((await time_filter_calls(world, bodies))[WARM_CALLS:])
     name = f"{nodes:,} nodes, {named:,} candidates"
-    how = f"{CALLS:,} calls; HAMi's filter takes {PEER_MS[nodes, named]} ms without HTTP"
+    how = f"{CALLS:,} calls; stored figure for HAMi, without HTTP: {PEER_MS[nodes, named]} ms"
     return [
         Figure(f"{name}, p50", latencies[len(latencies) // 2] * 1e3, "ms", how),
         Figure(f"{name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),

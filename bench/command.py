@@ -1,11 +1,12 @@
-"""Wall time of CLI commands, including start-up; best of ten."""
+"""CPU time of CLI commands, including start-up; the best of ten alternating runs."""
 
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from bench.figure import Figure, wall_s
+from bench.baseline import executables
+from bench.figure import Figure
+from bench.subprocesses import best_runs
 
 ROOT = Path(__file__).resolve().parent.parent
 COMMANDS = {
@@ -15,13 +16,12 @@ COMMANDS = {
 
 
 def measure() -> Iterator[Figure]:
-    program = str(Path(sys.executable).with_name("springtide"))
-    bare_s = _best([sys.executable, "-c", "pass"])
     for name, arguments in COMMANDS.items():
-        took_s = _best([program, *arguments])
-        how = f"{took_s * 1000:.0f} ms, a bare interpreter {bare_s * 1000:.0f} ms"
-        yield Figure(name, took_s * 1000, "ms", how)
-
-
-def _best(command: list[str]) -> float:
-    return wall_s(lambda: subprocess.run(command, capture_output=True, check=False), repeat=10)
+        commands = {label: [program, *arguments] for label, program in executables().items()}
+        commands["import click"] = [sys.executable, "-c", "import click"]
+        runs = best_runs(commands, repeat=10)
+        current = runs.pop("current")
+        yield Figure(name, current.cpu_s * 1e3, "ms", f"CPU; wall {current.wall_s * 1e3:.0f} ms")
+        for label, other in runs.items():
+            how = f"{other.cpu_s * 1e3:.0f} ms of CPU in the same run"
+            yield Figure(f"{name} vs {label}", current.cpu_s / other.cpu_s, "times", how)

@@ -3,20 +3,27 @@
 Unmodified Kubernetes components, with raised client rate limits, call the extender in a separate
 process. Device plugins respond immediately. Because all share this machine's cores, the benchmark
 also reports CPU per pod for each process, and a baseline without devices that bypasses the
-extender. Time runs from the first create request to the last bind.
+extender. Time runs from the first create request to the last bind; CPU time and requests are counted
+until deferred events are written too.
+
+If `HAMI_SCHEDULER` names HAMi's scheduler binary, it runs each scenario on a control plane of its own.
 """
 
 import os
 import re
+import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from bench.figure import Figure
+from bench.baseline import CURRENT, executables
+from bench.figure import Figure, process_cpu_s
 from tests.e2e.support import extender_process
 from tests.e2e.support.bulk import (
     NODE_GRACE_S,
@@ -34,9 +41,15 @@ from tests.support.fakes.kubernetes.live_fleet import CARDS
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
-SIZES: Final = ((50, 500), (500, 1_000))
-PEER: Final = {(50, 500): 36, (500, 1_000): 17}
-"""Pods per second bound by HAMi's scheduler in the same setup."""
+SCENARIOS: Final = ((50, 500, "spread"), (500, 1_000, "spread"), (50, 200, "binpack"))
+HAMI_DEVICES: Final = """
+nvidia:
+  resourceCountName: nvidia.com/gpu
+  resourceMemoryName: nvidia.com/gpumem
+  resourceCoreName: nvidia.com/gpucores
+  defaultGPUNum: 1
+"""
+IDLE_CPU_S: Final = 0.015
 PLAIN: Final = "no devices"
 LIMIT_S: Final = 300.0
 WARM_PODS: Final = 50
@@ -57,6 +70,8 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     nodes: int
     pods: int
     policy: str = "spread"
+    executable: str = CURRENT
+    is_hami: bool = False
 
     @property
     def name(self) -> str:
@@ -88,17 +103,33 @@ def measure() -> Iterator[Figure]:
     if programs is None:
         print(f"end_to_end: skipped. {MISSING}.")
         return
-    for nodes, pods in SIZES:
-        yield from figures(Scenario(programs=programs, nodes=nodes, pods=pods))
-    nodes, pods = SIZES[0]
-    yield from figures(Scenario(programs=programs, nodes=nodes, pods=pods, policy="binpack"))
-    yield _rate(
-        plain := Scenario(programs=programs, nodes=nodes, pods=pods, policy=PLAIN), run(plain)
-    )
+    for nodes, pods, policy in SCENARIOS:
+        yield from compare(Scenario(programs=programs, nodes=nodes, pods=pods, policy=policy))
+    plain = Scenario(programs=programs, nodes=50, pods=500, policy=PLAIN)
+    yield _rate(plain, run(plain))
 
 
-def figures(situation: Scenario) -> Iterator[Figure]:
-    seen = run(situation)
+def compare(situation: Scenario) -> Iterator[Figure]:
+    """Measure one scenario, then repeat it with the baseline and HAMi, if they are given."""
+    ours = run(situation)
+    yield from figures(situation, ours)
+    others = {"baseline": executables().get("baseline"), "HAMi": os.environ.get("HAMI_SCHEDULER")}
+    for label, executable in others.items():
+        if not executable:
+            continue
+        theirs = run(replace(situation, executable=executable, is_hami=label == "HAMi"))
+        for what, unit, value in (
+            ("rate", "pods/s", lambda seen: situation.pods / seen.took_s),
+            ("CPU", "ms/pod", lambda seen: seen.cpu_s[EXTENDER] / situation.pods * 1e3),
+            ("memory", "MiB", lambda seen: seen.memory_mib),
+            ("requests", "per pod", lambda seen: sum(seen.requests.values()) / situation.pods),
+        ):
+            name = f"{situation.name}, {what} vs {label}"
+            how = f"{value(ours):.1f} / {value(theirs):.1f} {unit} in the same run"
+            yield Figure(name, value(ours) / value(theirs), "times", how)
+
+
+def figures(situation: Scenario, seen: ScenarioResult) -> Iterator[Figure]:
     name, pods = situation.name, situation.pods
     yield _rate(situation, seen)
     for call in ("filter", "bind"):
@@ -124,42 +155,73 @@ def run(situation: Scenario) -> ScenarioResult:
         extenders=(extender_process.extender_config(port),),
         grace_s=NODE_GRACE_S,
     )
-    policy = "spread" if situation.policy == PLAIN else situation.policy
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder)
-        options, log = [f"--node-scheduler-policy={policy}"], path / "extender.log"
         with (
             control_plane(situation.programs, path, setup) as plane,
-            extender_process.extender(plane, port, log, options=options) as process,
+            _extender(situation, plane, port, path) as (process, metrics_port),
             admin_cluster(plane) as (cluster, aside),
         ):
             create_nodes(plane, situation.nodes)
-            extender_process.wait_for_devices(port, situation.nodes * CARDS)
+            extender_process.wait_for_devices(metrics_port, situation.nodes * CARDS)
             plugins = InstantPlugins(cluster)
             aside.start(plugins.run())
             pids = {name: plane.processes.process_id(name) for name in PROGRAMS}
             pids |= {EXTENDER: process.pid, BENCH: os.getpid()}
-            watched = RunningCluster(plane=plane, plugins=plugins, port=port, pids=pids)
+            watched = RunningCluster(plane=plane, plugins=plugins, port=metrics_port, pids=pids)
             _create_and_wait(
                 watched, [_pod(f"warm-{n}", situation.policy) for n in range(WARM_PODS)]
             )
             return _measure_scenario(situation, watched)
 
 
+@contextmanager
+def _extender(
+    situation: Scenario, plane: ControlPlane, port: int, folder: Path
+) -> Iterator[tuple[subprocess.Popen[bytes], int]]:
+    """Run the scenario's extender; yield its process and metrics port."""
+    policy = "spread" if situation.policy == PLAIN else situation.policy
+    options, log = [f"--node-scheduler-policy={policy}"], folder / "extender.log"
+    if not situation.is_hami:
+        with extender_process.extender(
+            plane, port, log, options=options, executable=situation.executable
+        ) as process:
+            yield process, port
+        return
+    config, metrics_port = folder / "devices.yaml", free_port()
+    config.write_text(HAMI_DEVICES)
+    command = [
+        situation.executable,
+        f"--http_bind=127.0.0.1:{port}",
+        f"--metrics-bind-address=127.0.0.1:{metrics_port}",
+        f"--device-config-file={config}",
+        "--kube-qps=2000",
+        "--kube-burst=4000",
+        *options,
+    ]
+    environment = os.environ | {"KUBECONFIG": plane.kubeconfig("admin")}
+    with log.open("ab") as out, subprocess.Popen(command, env=environment, stderr=out) as process:
+        try:
+            yield process, metrics_port
+        finally:
+            process.kill()
+
+
 def _measure_scenario(situation: Scenario, watched: RunningCluster) -> ScenarioResult:
     bodies = [_pod(f"pod-{number}", situation.policy) for number in range(situation.pods)]
     told, requests = metrics(watched.port), _requests(watched.plane)
-    cpu_s = {whose: _cpu_s(pid) for whose, pid in watched.pids.items()}
+    cpu_s = {whose: process_cpu_s(pid) for whose, pid in watched.pids.items()}
     begun_s = time.perf_counter()
     created_s = _create_and_wait(watched, bodies)
-    spent_s = {whose: _cpu_s(pid) - cpu_s[whose] for whose, pid in watched.pids.items()}
+    memory_mib = _memory_mib(watched.pids[EXTENDER])
+    spent_s = {whose: process_cpu_s(pid) - cpu_s[whose] for whose, pid in watched.pids.items()}
     return ScenarioResult(
         took_s=max(watched.plugins.bound_s.values()) - begun_s,
         created_s=created_s,
         told=_deltas(told, metrics(watched.port)),
         requests=_deltas(requests, _requests(watched.plane)),
         cpu_s=spent_s,
-        memory_mib=_memory_mib(watched.pids[EXTENDER]),
+        memory_mib=memory_mib,
     )
 
 
@@ -172,7 +234,15 @@ def _create_and_wait(watched: RunningCluster, bodies: list[Object]) -> float:
     created_s = time.perf_counter() - begun_s
     eventually(lambda: len(plugins.bound_s), lambda found: found == count, limit_s=LIMIT_S)
     eventually(lambda: plugins.waiting, lambda found: found == 0, limit_s=LIMIT_S)
+    _wait_until_idle(watched.pids[EXTENDER])
     return created_s
+
+
+def _wait_until_idle(pid: int) -> None:
+    before_s = -1.0
+    while (used_s := process_cpu_s(pid)) - before_s > IDLE_CPU_S:
+        before_s = used_s
+        time.sleep(0.5)
 
 
 def _pod(name: str, policy: str) -> Object:
@@ -184,10 +254,7 @@ def _pod(name: str, policy: str) -> Object:
 
 
 def _rate(situation: Scenario, seen: ScenarioResult) -> Figure:
-    peer = PEER.get((situation.nodes, situation.pods)) if situation.policy == "spread" else None
     how = f"{situation.pods:,} pods, created within {seen.created_s:.1f} s"
-    if peer:
-        how += f"; HAMi's scheduler binds {peer}"
     return Figure(situation.name, situation.pods / seen.took_s, "pods/s", how)
 
 
@@ -220,11 +287,6 @@ def _quantile(told: Mapping[str, float], call: str, part: float) -> float:
     )
     wanted = max(count for _, count in buckets) * part
     return next(bound for bound, count in buckets if count >= wanted)
-
-
-def _cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _memory_mib(pid: int) -> float:

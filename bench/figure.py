@@ -1,7 +1,9 @@
 """Benchmark results and timing helpers."""
 
+import os
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 
 
@@ -28,3 +30,16 @@ def _once(call: Callable[[], object], now: Callable[[], float]) -> float:
     started = now()
     call()
     return now() - started
+
+
+def process_cpu_s(pid: int) -> float:
+    """Return the CPU time that a process has used."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def process_peak_mib(pid: int) -> float:
+    """Return the peak resident memory of a process."""
+    status = Path(f"/proc/{pid}/status").read_text(encoding="ascii")
+    line = next(each for each in status.splitlines() if each.startswith("VmHWM"))
+    return int(line.split()[1]) / 1024

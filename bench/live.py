@@ -86,12 +86,14 @@ class SchedulerFixture:
 
 def _decisions(nodes: int, named: int) -> Iterator[Figure]:
     world = SchedulerFixture(nodes)
+    gc.freeze()  # As the extender does once its caches have synced.
     took = [_time_filter(world, named) for _ in range(MEASURED)][CLASSES * 10 :]
+    gc.unfreeze()
     took.sort()
     median_ms, late_ms = took[len(took) // 2] / 1e6, took[len(took) * 99 // 100] / 1e6
     peer = PEER_MS[nodes, named]
     label = f"{nodes:,} nodes, {named:,} candidates"
-    how = f"p50; {peer / median_ms:,.0f} times faster than HAMi's {peer} ms"
+    how = f"p50; {peer / median_ms:,.0f} times faster than HAMi's stored figure, {peer} ms"
     yield Figure(label, median_ms, "ms", how)
     yield Figure(f"{label}, p99", late_ms, "ms", "CPU time")
 

@@ -37,7 +37,9 @@ def measure() -> Iterator[Figure]:
     world = PlacementFixture(5_000, classes=100)
     yield _first_sight(world)
     rate_s = world.place(MEASURED)
-    how = f"5,000 nodes x 8, 100 classes; {1 / rate_s / PEER:,.0f} times HAMi's {PEER}"
+    how = (
+        f"5,000 nodes x 8, 100 classes; {1 / rate_s / PEER:,.0f} times HAMi's stored figure, {PEER}"
+    )
     yield Figure("100 classes", 1 / rate_s, "pods/s", how)
     plain_s = world.place_plainly(10)
     how = f"{plain_s * 1e3:.0f} ms per pod with a per-node loop"

@@ -1,113 +1,93 @@
-"""Run the benchmarks: `python bench/run.py [NAME]...` prints one measurement per line.
+"""Run benchmarks, each in its own process, and print one measurement per line.
 
-The exit status is 1 if a measurement misses its budget in `budgets.toml`.
+A benchmark is a module in this directory with a `measure` function. The exit status is 1 if one
+fails or misses its budget in `budgets.toml`.
 """
 
+import argparse
 import gc
+import importlib
+import os
+import subprocess
 import sys
+import tempfile
 import tomllib
-from collections.abc import Callable, Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent
 sys.path.insert(0, str(ROOT.parent))
 
-from bench import (  # noqa: E402
-    adapter,
-    adapter_uncached,
-    calls,
-    churn,
-    claims,
-    command,
-    decode,
-    device_selectors,
-    end_to_end,
-    estimate,
-    explanations,
-    families,
-    filters,
-    first_sight,
-    gangs,
-    headroom,
-    informers,
-    live,
-    live_path,
-    openb,
-    overlay,
-    placing,
-    plan_dump,
-    recordings,
-    replay,
-    replica_evaluation,
-    replica_fanout,
-    replica_members,
-    schedulable,
-    scheduling,
-    scores,
-    simulation,
-    simulation_calls,
-    yaml_dump,
-)
+from bench import baseline  # noqa: E402
 from bench.figure import Figure  # noqa: E402
 
-BENCHES: dict[str, Callable[[], Iterator[Figure]]] = {
-    "adapter": adapter.measure,
-    "adapter_uncached": adapter_uncached.measure,
-    "replica_evaluation": replica_evaluation.measure,
-    "replica_fanout": replica_fanout.measure,
-    "replica_members": replica_members.measure,
-    "decode": decode.measure,
-    "plan_dump": plan_dump.measure,
-    "yaml_dump": yaml_dump.measure,
-    "explanations": explanations.measure,
-    "gangs": gangs.measure,
-    "first_sight": first_sight.measure,
-    "families": families.measure,
-    "filters": filters.measure,
-    "schedulable": schedulable.measure,
-    "scheduling": scheduling.measure,
-    "estimate": estimate.measure,
-    "headroom": headroom.measure,
-    "live_path": live_path.measure,
-    "overlay": overlay.measure,
-    "placing": placing.measure,
-    "live": live.measure,
-    "calls": calls.measure,
-    "replay": replay.measure,
-    "scores": scores.measure,
-    "simulation": simulation.measure,
-    "simulation_calls": simulation_calls.measure,
-    "device_selectors": device_selectors.measure,
-    "claims": claims.measure,
-    "informers": informers.measure,
-    "churn": churn.measure,
-    "openb": openb.measure,
-    "recordings": recordings.measure,
-    "command": command.measure,
-    "end_to_end": end_to_end.measure,
-}
+BENCHES = sorted(path.stem for path in ROOT.glob("*.py") if "\ndef measure(" in path.read_text())
+WITHOUT_GC = frozenset({
+    "claims", "decode", "device_selectors", "estimate", "explanations", "filters", "first_sight",
+    "gangs", "headroom", "overlay", "plan_cost", "plan_dump", "replay", "schedulable", "scheduling",
+    "scores", "yaml_dump",
+})  # fmt: skip
+"""Benchmarks of short-lived commands, which disable garbage collection. Servers keep it on."""
+SELF_COMPARING = frozenset({"command", "end_to_end", "plan_scale"})
+"""Benchmarks that run the baseline's executable. For others, the baseline runs its own version."""
 
 
-def main(names: list[str]) -> int:
-    """Run these benchmarks, all if none is named, and return the exit status."""
-    unknown = sorted(set(names) - set(BENCHES))
-    if unknown:
-        print(f"{', '.join(unknown)}: unknown benchmark; choose from {', '.join(BENCHES)}")
-        return 2
-    gc.disable()  # As in the CLI.
-    budgets = tomllib.loads((ROOT / "budgets.toml").read_text())
-    missed = 0
-    for name in names or BENCHES:
-        for figure in BENCHES[name]():
-            limit = budgets.get(name, {}).get(figure.name)
-            verdict, is_missed = _verdict(figure, limit)
-            missed += is_missed
-            label = f"{name}: {figure.name}"
-            print(
-                f"{label:44} {figure.value:12,.2f} {figure.unit:10} {verdict:24} {figure.how}",
-                flush=True,
-            )
-    return 1 if missed else 0
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(BENCHES))
+    parser.add_argument("--baseline", metavar="COMMIT", help="alternate with this commit")
+    parser.add_argument("--rounds", type=int, default=1, help="runs of each benchmark (default: 1)")
+    parser.add_argument("--in-process", action="store_true", help="no isolation, for profilers")
+    options = parser.parse_args()
+    if unknown := sorted(set(options.names) - set(BENCHES)):
+        parser.error(f"{', '.join(unknown)}: unknown benchmark; choose from {', '.join(BENCHES)}")
+    if options.rounds < 1:
+        parser.error("--rounds must be at least 1")
+    if options.in_process and options.baseline:
+        parser.error("--baseline needs separate processes; remove --in-process")
+    names = [name for name in options.names or BENCHES for _ in range(options.rounds)]
+    if options.in_process:
+        return max(map(_measure, names))
+    # An installed program starts from cached bytecode.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    has_failed = False
+    with tempfile.TemporaryDirectory() as folder:
+        tree = Path(folder)
+        if options.baseline:
+            os.environ[baseline.VARIABLE] = str(baseline.export_commit(options.baseline, tree))
+        for name in names:
+            has_failed |= subprocess.call([sys.executable, __file__, "--in-process", name]) != 0
+            if options.baseline and name not in SELF_COMPARING:
+                _measure_baseline(name, options.baseline, tree)
+    return int(has_failed)
+
+
+def _measure(name: str) -> int:
+    """Print a benchmark's figures; return 1 if one misses its budget."""
+    budgets = tomllib.loads((ROOT / "budgets.toml").read_text()).get(name, {})
+    (gc.disable if name in WITHOUT_GC else gc.enable)()
+    has_missed = False
+    for figure in importlib.import_module(f"bench.{name}").measure():
+        verdict, is_missed = _verdict(figure, budgets.get(figure.name))
+        has_missed |= is_missed
+        label = f"{name}: {figure.name}"
+        print(
+            f"{label:44} {figure.value:12,.2f} {figure.unit:10} {verdict:24} {figure.how}",
+            flush=True,
+        )
+    return int(has_missed)
+
+
+def _measure_baseline(name: str, commit: str, tree: Path) -> None:
+    result = subprocess.run(
+        [sys.executable, "bench/run.py", name],
+        cwd=tree,
+        env=os.environ | {"PYTHONPATH": str(tree / "src")},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
+    for line in result.stdout.splitlines():
+        print(f"[{commit}] {line}", flush=True)
 
 
 def _verdict(figure: Figure, limit: dict[str, float] | None) -> tuple[str, bool]:
@@ -121,4 +101,4 @@ def _verdict(figure: Figure, limit: dict[str, float] | None) -> tuple[str, bool]
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main())

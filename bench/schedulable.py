@@ -22,7 +22,7 @@ PEER_S = 5.9
 
 def measure() -> Iterator[Figure]:
     took_s, found = _full()
-    how = f"{PEER_S / took_s:,.0f} times as fast as Cluster Autoscaler; {len(found.placed)} fit"
+    how = f"{PEER_S / took_s:,.0f} times as fast as Cluster Autoscaler's stored figure; {len(found.placed)} fit"
     yield Figure("12,000 pending, none fit", took_s, "s", how)
     took_s, found = _roomy()
     how = f"{len(found.placed):,} of {PENDING:,} fit, in {took_s:.2f} s"

@@ -55,7 +55,7 @@ def _called(name: str, nodes: list[Json], *, peer: int = 0) -> Iterator[Figure]:
         first_ms.append(cpu_s(lambda: filter_simulation(body, given).body) * 1e3)  # noqa: B023 - called at once
         again_ms.append(cpu_s(lambda: filter_simulation(body, given).body) * 1e3)  # noqa: B023 - called at once
     size = f"{len(body) / 1e6:.0f} MB"
-    how = f"{size}, HAMi takes {peer} ms" if peer else size
+    how = f"{size}, stored figure for HAMi: {peer} ms" if peer else size
     yield Figure(name, min(first_ms), "ms", how)
     yield Figure(f"{name}, cached", min(again_ms), "ms", size)
 

@@ -21,7 +21,7 @@ import msgspec
 
 from bench import calls
 from bench.clusters import node
-from bench.figure import Figure
+from bench.figure import Figure, process_peak_mib
 from bench.live import SchedulerFixture
 from bench.simulation import bare_node, encoded, pod
 from springtide.client import Client, Server
@@ -154,20 +154,13 @@ def _concurrent(
     yield Figure(f"{name}, 1 client", min(alone) * 1e3, "ms", f"{size}, the best")
     how = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} per second"
     yield Figure(f"{name}, {CALLERS} clients, p50", latencies[len(latencies) // 2] * 1e3, "ms", how)
-    yield Figure(f"{name}, {CALLERS} clients, memory", _peak_mib(process), "MiB", "peak RSS")
+    yield Figure(f"{name}, {CALLERS} clients, memory", process_peak_mib(process), "MiB", "peak RSS")
 
 
 def _timed(client: Client, call: ApiCall[IgnoredResponse]) -> float:
     begun_s = time.perf_counter()
     client.call(call)
     return time.perf_counter() - begun_s
-
-
-def _peak_mib(process: int) -> float:
-    """Return the peak resident memory of a process."""
-    status = Path(f"/proc/{process}/status").read_text(encoding="ascii")
-    line = next(each for each in status.splitlines() if each.startswith("VmHWM"))
-    return int(line.split()[1]) / 1024
 
 
 def _interference(pki: SimulationPki, nodes: list[dict[str, Any]]) -> Iterator[Figure]:

@@ -33,7 +33,12 @@ def extender_config(port: int) -> Object:
 
 @contextmanager
 def extender(
-    plane: ControlPlane, port: int, log: Path, *, options: Sequence[str] = ()
+    plane: ControlPlane,
+    port: int,
+    log: Path,
+    *,
+    options: Sequence[str] = (),
+    executable: str = EXECUTABLE,
 ) -> Iterator[subprocess.Popen[bytes]]:
     arguments = [
         f"--http_bind=127.0.0.1:{port}",
@@ -43,7 +48,7 @@ def extender(
         *options,
     ]
     with log.open("ab") as told:
-        command = [EXECUTABLE, "extender", *arguments]
+        command = [executable, "extender", *arguments]
         process = subprocess.Popen(command, env=os.environ, stderr=told)
         try:
             yield process

@@ -1,0 +1,33 @@
+"""Time and memory of commands that run to completion."""
+
+import os
+import subprocess
+import time
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+
+class CommandCost(NamedTuple):
+    """On Linux, `peak_mib` is at least the peak of the process that started the command."""
+
+    cpu_s: float
+    wall_s: float
+    peak_mib: float
+
+
+def best_runs(commands: Mapping[str, Sequence[str]], *, repeat: int) -> dict[str, CommandCost]:
+    """Run the commands in turn, and return the run with the least CPU time of each."""
+    rounds = [{label: _run(each) for label, each in commands.items()} for _ in range(repeat)]
+    return {label: min(each[label] for each in rounds) for label in commands}
+
+
+def _run(command: Sequence[str]) -> CommandCost:
+    started_s = time.perf_counter()
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+        errors = process.stderr.read()
+        _, status, usage = os.wait4(process.pid, 0)
+    # Exit status 1 is a result: some pods do not fit.
+    assert os.waitstatus_to_exitcode(status) in {0, 1}, errors
+    assert b"Traceback" not in errors, errors
+    wall_s = time.perf_counter() - started_s
+    return CommandCost(usage.ru_utime + usage.ru_stime, wall_s, usage.ru_maxrss / 1024)
