@@ -12,7 +12,9 @@ from typing import Final
 import msgspec
 
 from springtide.apps.bench.report import BenchReport
+from springtide.apps.consolidate.report import ConsolidationReport
 from springtide.apps.extender import endpoints as extender
+from springtide.apps.gang.report import GangPlanReport, GangSimulationReport
 from springtide.apps.headroom import HeadroomReport
 from springtide.apps.plan.report import API_VERSION, PlanReport
 from springtide.apps.profiles.report import ProfilesReport
@@ -23,9 +25,12 @@ from springtide.apps.why.report import WhyReport
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 REPORTS: Final[dict[str, type[msgspec.Struct]]] = {
     "plan": PlanReport,
+    "consolidate": ConsolidationReport,
     "why": WhyReport,
     "headroom": HeadroomReport,
     "bench": BenchReport,
+    "gang-plan": GangPlanReport,
+    "gang-simulate": GangSimulationReport,
     "replay": ReplayReport,
     "profile": ProfilesReport,
 }
@@ -40,7 +45,7 @@ COMMAND_NAMES: Final = {"bench": "bench openb", "profile": "profile check"}
 
 def schema(command: str) -> dict[str, object]:
     """Return a report's schema with sorted definitions."""
-    called = COMMAND_NAMES.get(command, command)
+    called = COMMAND_NAMES.get(command, command.replace("-", " "))
     made = msgspec.json.schema(REPORTS[command])
     definitions = {name: made["$defs"][name] for name in sorted(made["$defs"])}
     return {

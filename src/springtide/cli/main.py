@@ -14,11 +14,14 @@ import click
 
 from springtide import __version__
 from springtide.base.errors import SpringtideError
+from springtide.cli.autoscaler.command import autoscaler
 from springtide.cli.bench.command import bench
 from springtide.cli.completion.command import completion
+from springtide.cli.consolidate.command import consolidate
 from springtide.cli.demo import demo
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.extender.command import extender
+from springtide.cli.gang.command import gang
 from springtide.cli.groups.command import groups
 from springtide.cli.headroom.command import headroom
 from springtide.cli.options import SuggestingGroup
@@ -33,7 +36,7 @@ from springtide.cli.why.command import why
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
-_SERVERS: Final = frozenset({"extender", "replicas"})
+_SERVERS: Final = frozenset({"autoscaler", "extender", "replicas"})
 """A crash of these may not be reproducible, so its traceback is always printed."""
 _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 
@@ -56,13 +59,16 @@ def version() -> None:
 
 
 springtide.add_command(plan)
+springtide.add_command(consolidate)
 springtide.add_command(headroom)
 springtide.add_command(why)
 springtide.add_command(groups)
+springtide.add_command(gang)
 springtide.add_command(replay)
 springtide.add_command(profile)
 springtide.add_command(snapshot)
 springtide.add_command(extender)
+springtide.add_command(autoscaler)
 springtide.add_command(replicas)
 springtide.add_command(bench)
 springtide.add_command(demo)

@@ -1,6 +1,6 @@
 """Input and result types of the scale-up planner."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -21,17 +21,37 @@ from springtide.model.rejection import Rejection
 
 
 class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """A group, its current size, and its template or the reason why it has none."""
+    """A group, its current size, and its template or the reason why it has none.
+
+    `size` includes the `absent` nodes, which are requested but not in the ledger and count against
+    all limits. `upcoming` of them are expected to arrive, and are filled before any group scales up.
+    `closed` is why the group may not scale up now.
+    """
 
     group: NodeGroup
     size: int
     template: NodeTemplate | Rejection
+    absent: int = 0
+    upcoming: int = 0
+    closed: Rejection | None = None
+
+
+class PodAssignment(msgspec.Struct, frozen=True):
+    """A pod, and the positions of the devices that it should get on its node."""
+
+    pod: Pod
+    devices: tuple[int, ...] = ()
+
+
+NodeLayout = Mapping[str, Sequence[Sequence[PodAssignment]]]
+"""By group name, new nodes with their pods."""
 
 
 class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     """The input of a plan. `pending` includes the pods of `gangs`.
 
-    The plan never relies on preemption; `evictable` is used only for messages.
+    The plan never relies on preemption; `evictable` is used only for messages. It starts by
+    adding the nodes of `layout`. Pods with a UID in `settled` already have capacity reserved.
     """
 
     tables: ClassTables
@@ -44,6 +64,8 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     manner: ScaleUpOptions = ScaleUpOptions()
     evictable: EvictablePods = EvictablePods(residents=PodsByNode())
     progress: ProgressReporter = NullProgress()
+    layout: NodeLayout = {}
+    settled: frozenset[str] = frozenset()
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,7 +89,7 @@ class GangResult(msgspec.Struct, frozen=True, kw_only=True):
     If `is_met`, `tally` counts the pods that will run. Otherwise no pod is placed, `tally` counts
     those that would fit, and `obstacle` explains the next required pod (None if the gang has too
     few pods). If only a limit blocks the closest group, `nodes_allowed` of `nodes_needed` new nodes
-    are possible; otherwise both are 0.
+    are possible; otherwise both are 0. `constraint` is why a gang policy rejects the gang.
     """
 
     gang: Gang
@@ -76,6 +98,7 @@ class GangResult(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: UnschedulablePods | None = None
     nodes_needed: int = 0
     nodes_allowed: int = 0
+    constraint: str = ""
 
 
 class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -83,7 +106,8 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     `objections` counts each group's rejected pods by reason. `stuck` has the unschedulable pods,
     except those of unmet gangs, which are in `gangs`. `short` has the groups that could not reach
-    their minimum size, with the reason.
+    their minimum size, with the reason. `assigned` has the devices of the pods that were placed as
+    the input's layout says, by UID.
     """
 
     fitting: tuple[tuple[Pod, str], ...]
@@ -93,6 +117,15 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
     sizes: tuple[tuple[str, int, int], ...]
     short: tuple[tuple[str, Rejection], ...] = ()
     gangs: tuple[GangResult, ...] = ()
+    assigned: Mapping[str, tuple[int, ...]] = {}
+
+    @property
+    def price(self) -> float | None:
+        """Return the hourly price of the added nodes, or None if one of them has no price."""
+        prices = {step.group.name: step.group.price for step in self.steps}
+        added = [(prices[name], after - size) for name, size, after in self.sizes if after > size]
+        known = [price * count for price, count in added if price is not None]
+        return round(sum(known, 0.0), 6) if len(known) == len(added) else None
 
     @property
     def obstacles(self) -> tuple[UnschedulablePods, ...]:

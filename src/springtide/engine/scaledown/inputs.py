@@ -1,0 +1,73 @@
+"""The options and the cluster state that scale-down reads."""
+
+from collections.abc import Collection, Mapping, Sequence
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.preemption import EvictablePods
+from springtide.model.gang import PodGroup
+from springtide.model.provider import ProviderGroup
+from springtide.model.resource_claims import DraObjects
+
+Controllers = Mapping[tuple[str, str, str], int]
+"""Desired replicas by kind, namespace and name."""
+
+
+class ScaleDownOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """Cluster Autoscaler's scale-down flags, with its defaults."""
+
+    utilization_threshold: float = 0.5
+    gpu_utilization_threshold: float = 0.5
+    gpu_label: str = "nvidia.com/gpu.present"
+    """Marks a GPU node even while it advertises no devices."""
+    ignores_daemon_sets: bool = False
+    ignores_mirror_pods: bool = False
+    removes_unready: bool = True
+    unneeded_s: float = 600.0
+    unready_s: float = 1200.0
+    recheck_s: float = 300.0
+    skips_system_pods: bool = True
+    system_pod_timeout_s: float = 3600.0
+    skips_local_storage: bool = True
+    skips_custom_controllers: bool = True
+    replicas_min: int = 0
+    parallelism_max: int = 10
+    drain_parallelism_max: int = 1
+    capacity_min: tuple[tuple[str, int], ...] = ()
+    """Lower limits on the cluster's capacity, in the units of `CapacityQuota`."""
+
+    def for_group(self, group: ProviderGroup) -> "ScaleDownOptions":
+        """Return these options with the group's overrides."""
+        overrides = {
+            name: value
+            for name, value in asdict(group.options).items()
+            if value is not None and name in self.__struct_fields__
+        }
+        return replace(self, **overrides)
+
+
+class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster. `group_of` maps node names to keys of `groups`.
+
+    `deleting` and `excluded` nodes are neither removed nor used as destinations. `kept` nodes are
+    destinations only. Without `controllers`, the owner of every pod is assumed to exist.
+    """
+
+    tables: ClassTables
+    classifier: PodClassifier
+    evictable: EvictablePods
+    groups: Mapping[str, ProviderGroup]
+    group_of: Mapping[str, str]
+    pod_groups: Sequence[PodGroup] = ()
+    devices: DraObjects = DraObjects()
+    controllers: Controllers | None = None
+    deleting: Collection[str] = ()
+    excluded: Collection[str] = ()
+    kept: Collection[str] = ()
+
+    def price_of(self, node: str) -> float:
+        """Return the hourly price of a group's node, or 0 if it is unknown."""
+        return self.groups[self.group_of[node]].group.price or 0.0
