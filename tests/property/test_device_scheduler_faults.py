@@ -36,6 +36,7 @@ MEMORY = 1000
 MODES = {
     "write-at-filter": DeviceSchedulerSettings(),
     "write-at-bind": DeviceSchedulerSettings(writes_at_bind=True),
+    "write-in-binding": DeviceSchedulerSettings(writes_at_bind=True, annotates_in_binding=True),
     "scheduler-chooses": DeviceSchedulerSettings(writes_at_bind=True, leaves_choice=True),
     "evict": DeviceSchedulerSettings(writes_at_bind=True, evicts=True),
 }
@@ -61,7 +62,9 @@ class FaultyCluster(SchedulerCluster):
         self.channels[channel].append(lambda: self.perform(event(now_s=self.now_s)))
 
     def tell_pod(self, uid: str) -> None:
-        self.deliver("pods", partial(self.live.pod_seen, self.pods[uid]))
+        self.deliver(
+            "pods", partial(self.live.pod_seen, self.pods[uid], version=self.pod_version(uid))
+        )
 
     def tell_node(self, name: str) -> Commands:
         version = str(self.versions[name])

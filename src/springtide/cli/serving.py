@@ -29,12 +29,16 @@ def read_config_document(config: str) -> tuple[Origin, object]:
 
 
 def run_server(
-    main: Callable[[Log], Coroutine[object, object, T]], *, open_files: int = OPEN_FILES
+    main: Callable[[Log], Coroutine[object, object, T]],
+    *,
+    open_files: int = OPEN_FILES,
+    loop_factory: Callable[[], asyncio.AbstractEventLoop] | None = None,
 ) -> T:
     """Set up the process, run `main` with its log, and map cluster errors to exit codes."""
     with server_process(open_files=open_files) as log:
         try:
-            return asyncio.run(main(log))
+            with asyncio.Runner(loop_factory=loop_factory) as runner:
+                return runner.run(main(log))
         except ClusterError as error:
             code = USAGE if isinstance(error, KubeconfigError) else UNREACHABLE
             raise CommandError(str(error), code) from error

@@ -36,9 +36,8 @@ from tests.support.harness.polling import eventually
 
 REPLICA_SETS: Final = "/apis/apps/v1/namespaces/default/replicasets"
 LOCKING: Final = RequestMatcher(method="PATCH", path="/nodes/", says=LOCK)
-MARKING: Final = RequestMatcher(method="PATCH", path="/pods/", says="allocating")
 BINDING: Final = RequestMatcher(method="POST", path="/binding")
-STEPS: Final = {"locking": LOCKING, "marking": MARKING, "binding": BINDING}
+STEPS: Final = {"locking": LOCKING, "binding": BINDING}
 
 pytestmark = pytest.mark.timeout(240)
 

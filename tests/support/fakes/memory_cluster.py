@@ -135,9 +135,9 @@ class MemoryCluster:
         with _translated(node):
             self.store.merge(_of(node), "", node.name, patch)
 
-    async def bind(self, pod: ObjectRef, node: str, *, annotations=None) -> None:
+    async def bind(self, pod: ObjectRef, node: str, *, annotations=None, labels=None) -> None:
         with _translated(pod):
-            metadata = {**_identity(pod), "annotations": annotations}
+            metadata = {**_identity(pod), "annotations": annotations, "labels": labels}
             binding = {"metadata": metadata, "target": {"name": node}}
             self.store.bind(pod.namespace, pod.name, binding)
 

@@ -123,8 +123,10 @@ class ObjectStore:
         if node := before.get("spec", {}).get("nodeName"):
             raise ApiStatusError(409, "Conflict", f"pod {name} is already assigned to node {node}")
         patch = {"spec": {"nodeName": binding["target"]["name"]}}
-        if annotations := binding["metadata"].get("annotations"):
-            patch["metadata"] = {"annotations": annotations}
+        metadata = binding["metadata"]
+        patch["metadata"] = {
+            key: metadata[key] for key in ("annotations", "labels") if metadata.get(key)
+        }
         self._put(place, before, _merged(before, patch))
 
     def evict(self, namespace: str, name: str, conditions: Mapping[str, str]) -> None:

@@ -70,6 +70,7 @@ class SchedulerCluster:
         self.answers: dict[str, str] = {}
         self.tells = True
         self.rejects_cleanup = False
+        self.binding_copies_labels = True
 
     # Users, kubelets and device plugins
 
@@ -153,6 +154,7 @@ class SchedulerCluster:
         self.rejects_cleanup = True
         assert self.bind(uid, node)
         self.rejects_cleanup = False
+        self.binding_copies_labels = True
 
     def wait(self, seconds: float) -> None:
         """Advance the clock."""
@@ -260,7 +262,14 @@ class SchedulerCluster:
             return CommandFailed(
                 fault=FailureKind.CONFLICT, message=f"pod {pod.name} is already assigned"
             )
-        self.pods[pod.uid] = replace(pod, node_name=command.node)
+        if command.version not in {"", self.pod_version(pod.uid)}:
+            return CommandFailed(fault=FailureKind.CONFLICT, message="the object has been modified")
+        self.pods[pod.uid] = replace(
+            pod,
+            node_name=command.node,
+            annotations=merged(pod.annotations, command.annotations),
+            labels=merged(pod.labels, command.labels if self.binding_copies_labels else {}),
+        )
         if self.tells:
             self.tell_pod(pod.uid)
         return CommandSucceeded()
@@ -272,7 +281,13 @@ class SchedulerCluster:
 
     def tell_pod(self, uid: str) -> None:
         """Deliver an informer event for a pod."""
-        self.perform(self.live.pod_seen(self.pods[uid], now_s=self.now_s))
+        self.perform(
+            self.live.pod_seen(self.pods[uid], now_s=self.now_s, version=self.pod_version(uid))
+        )
+
+    def pod_version(self, uid: str) -> str:
+        """Return an opaque version that changes with the pod's annotations."""
+        return repr(self.pods[uid].annotations)
 
     # Inspection
 

@@ -17,7 +17,6 @@ from springtide.base.clock import WallClock
 from springtide.edge.cluster import (
     NODES,
     PODS,
-    Cluster,
     ClusterError,
     ClusterTimeoutError,
     ConflictError,
@@ -30,6 +29,7 @@ from springtide.edge.cluster import (
     node_ref,
     pod_ref,
 )
+from springtide.edge.cluster.port import SchedulerCluster
 from springtide.edge.json_log import Log, log_exception
 from springtide.engine.extender import (
     AnswerBind,
@@ -99,7 +99,13 @@ class ApiWriter:
     """Executes commands. Use it as an async context manager."""
 
     def __init__(
-        self, cluster: Cluster, calendar: WallClock, *, pace: WriterLimits, component: str, log: Log
+        self,
+        cluster: SchedulerCluster,
+        calendar: WallClock,
+        *,
+        pace: WriterLimits,
+        component: str,
+        log: Log,
     ) -> None:
         self._cluster = cluster
         self._pace = pace
@@ -254,8 +260,7 @@ class ApiWriter:
             case ReadPod():
                 return await self._read_pod(command)
             case CreateBinding():
-                target = pod_ref(command.namespace, command.name, uid=command.uid)
-                await self._in_time(self._cluster.bind(target, command.node))
+                await self._bind(command)
             case EvictPod():
                 target = pod_ref(command.namespace, command.name, uid=command.uid)
                 await self._in_time(self._cluster.evict(target))
@@ -266,6 +271,14 @@ class ApiWriter:
             case _:
                 assert_never(command)
         return CommandSucceeded()
+
+    async def _bind(self, command: CreateBinding) -> None:
+        pod = pod_ref(command.namespace, command.name, uid=command.uid)
+        target = msgspec.structs.replace(pod, version=command.version)
+        metadata = {"annotations": command.annotations, "labels": command.labels}
+        # Without metadata, a plain `Cluster` is sufficient.
+        given = {key: each for key, each in metadata.items() if each}
+        await self._in_time(self._cluster.bind(target, command.node, **given))
 
     async def _read_node(self, command: ReadNode) -> NodeRead:
         await asyncio.sleep(command.after_s)

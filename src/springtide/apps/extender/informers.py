@@ -141,7 +141,7 @@ class ExtenderInformers:
 
         def pod_seen(change: Added[Pod] | Updated[Pod]) -> Commands:
             self.pods[change.uid] = change.record
-            return live.pod_seen(change.record, now_s=now_s())
+            return live.pod_seen(change.record, now_s=now_s(), version=change.version)
 
         def quota_seen(change: Added[NamespaceQuota] | Updated[NamespaceQuota]) -> Commands:
             live.quota_seen(change.record)

@@ -22,7 +22,8 @@ from springtide.apps.extender.why_handler import WhyHandler
 from springtide.apps.profiles.controller import ProfileController
 from springtide.apps.profiles.metrics import ProfileCollector as ProfileFigures
 from springtide.base.clock import Clock, WallClock
-from springtide.edge.cluster import Cluster, WatchScope
+from springtide.edge.cluster import WatchScope
+from springtide.edge.cluster.port import SchedulerCluster
 from springtide.edge.json_log import Log
 from springtide.edge.serving import RequestGuard, allow_all, require_client_cert
 from springtide.engine.extender import DeviceScheduler
@@ -38,7 +39,7 @@ class ExtenderClocks(msgspec.Struct, frozen=True):
 class ExtenderServer:
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: SchedulerCluster,
         live: DeviceScheduler,
         *,
         settings: ExtenderSettings,

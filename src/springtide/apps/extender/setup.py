@@ -82,6 +82,8 @@ def build_scheduler(
         single_wait_s=times.bind_wait_s,
         reservation_timeout_s=times.reservation_s,
         writes_at_bind=document.reservation_written_at == "bind",
+        annotates_in_binding=True,
+        records_success=document.success_events,
         utc_offset_s=whereabouts.utc_offset_s,
         leaves_choice=document.node_choice == BY_SCHEDULER,
         evicts=document.preemption.evict,

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
+import uvloop
 
 from springtide.apps import simulation
 from springtide.apps.extender import ExtenderClocks, ExtenderServer, ExtenderSettings, setup
@@ -82,7 +83,10 @@ def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
         if options.get("simulation_only"):
             simulation_server.serve(plan, parent=options.get("simulation_parent"))
             return
-    run_server(partial(_serve, document, _prepare(document, origin, options), options))
+    run_server(
+        partial(_serve, document, _prepare(document, origin, options), options),
+        loop_factory=uvloop.new_event_loop,
+    )
 
 
 async def _serve(

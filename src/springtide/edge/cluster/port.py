@@ -110,12 +110,17 @@ class Cluster(Protocol):
 
 
 class SchedulerCluster(Cluster, Protocol):
-    """The additional writes of the gang scheduler."""
+    """The additional writes of the extender and the gang scheduler."""
 
     async def bind(
-        self, pod: ObjectRef, node: str, *, annotations: Mapping[str, str] | None = None
+        self,
+        pod: ObjectRef,
+        node: str,
+        *,
+        annotations: Mapping[str, str] | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> None:
-        """Bind a pod and set annotations on it, in one atomic write."""
+        """Bind a pod and set its metadata in one atomic write. Older API servers ignore `labels`."""
         ...
 
     async def patch_inline_status(self, target: ObjectRef, status: Mapping[str, Any]) -> None:

@@ -166,9 +166,15 @@ class KubeCluster:
         await self._send("PATCH", _path(node), body, what=str(node), content_type=MERGE_PATCH)
 
     async def bind(
-        self, pod: ObjectRef, node: str, *, annotations: Mapping[str, str] | None = None
+        self,
+        pod: ObjectRef,
+        node: str,
+        *,
+        annotations: Mapping[str, str] | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> None:
-        extra = {"annotations": dict(annotations)} if annotations else {}
+        given = {"annotations": annotations, "labels": labels}
+        extra = {key: dict(each) for key, each in given.items() if each}
         body = {
             "apiVersion": "v1",
             "kind": "Binding",

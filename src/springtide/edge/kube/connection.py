@@ -1,6 +1,6 @@
 """An authenticated connection to an API server.
 
-It uses the official client's TLS setup and transport, but not its decoding. `exec_plugin`,
+It uses the official client's credentials and TLS setup, but not its serialization. `exec_plugin`,
 `proxies` and `pool` cover its differences from kubectl. After a 401, the credentials are reloaded
 and the request is retried once.
 """
@@ -14,7 +14,7 @@ from copy import copy
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlencode, urlsplit
 
 import aiohttp
 import msgspec
@@ -83,7 +83,7 @@ class KubeConnection:
         self._is_torn = False
         self._streams: set[aiohttp.ClientResponse] = set()
         self._certificate = _client_certificate(api.configuration)
-        self._api.rest_client = new_pool(api.configuration)
+        self._pool = new_pool(api.configuration)
         self._api.user_agent = f"springtide/{__version__}"
 
     async def __aenter__(self) -> Self:
@@ -95,6 +95,7 @@ class KubeConnection:
         fault: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        await self._pool.close()
         await self._api.close()
         if self._is_torn:
             # aiohttp does not wait for the TLS shutdown of aborted connections.
@@ -111,7 +112,7 @@ class KubeConnection:
 
     async def reconnect(self) -> None:
         """Drop every TCP connection. Open streams and requests fail, and watches then resume."""
-        old, self._api.rest_client = self._api.rest_client, new_pool(self._api.configuration)
+        old, self._pool = self._pool, new_pool(self._api.configuration)
         for response in self._streams:
             _abort(response)
         await old.close()
@@ -151,24 +152,21 @@ class KubeConnection:
         return response
 
     async def _response(self, request: ApiRequest) -> aiohttp.ClientResponse:
-        method, url, headers, _, _ = await self._api.param_serialize(
-            request.method,
-            request.path,
-            query_params=list(request.query),
-            header_params={"Accept": JSON, "Content-Type": request.content_type, **request.headers},
-            auth_settings=[_SCHEME],
-        )
-        result = await self._api.call_api(
-            method,
-            url,
-            headers,
-            body=request.body,
-            # Requests have one overall timeout, and streams have none.
-            _request_timeout=aiohttp.ClientTimeout(),
-            _preload_content=False,
-        )
-        response: aiohttp.ClientResponse = result.response
-        return response
+        settings = self._api.configuration
+        headers = {
+            "Accept": JSON,
+            "Content-Type": request.content_type,
+            **request.headers,
+            **self._api.default_headers,
+        }
+        # This also reloads an expired service account token.
+        if token := await settings.get_api_key_with_prefix(_SCHEME, alias="authorization"):
+            headers["Authorization"] = token
+        url = settings.host + request.path
+        if request.query:
+            url += "?" + urlencode(request.query, safe="/", quote_via=quote)
+        body = None if request.body is None else msgspec.json.encode(request.body)
+        return await self._pool.open(request.method, url, headers, body)
 
     async def _is_renewed(self, started_s: float) -> bool:
         """Refresh credentials unless a concurrent request did; return whether they changed."""

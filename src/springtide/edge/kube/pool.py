@@ -1,7 +1,7 @@
 """The official client's connection pool, with TCP keepalive and SOCKS5 proxies added."""
 
 import socket
-from typing import Any, Final
+from typing import Final
 from urllib.parse import unquote, urlsplit
 
 import aiohttp
@@ -10,12 +10,13 @@ from kubernetes.aio.client.rest import RESTClientObject
 
 from springtide.edge.cluster.errors import ClusterUnreachableError, KubeconfigError
 
+_NO_TIMEOUT: Final = aiohttp.ClientTimeout()
 _SOCKS_PORT: Final = 1080
 _KEEPALIVE: Final = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
 """Detects a vanished peer within 45 seconds, as client-go does."""
 
 
-def new_pool(settings: Configuration) -> RESTClientObject:
+def new_pool(settings: Configuration) -> "ConnectionPool":
     """Create a pool with the current certificate files. Raises `KubeconfigError`."""
     is_socks = (settings.proxy or "").startswith(("socks5://", "socks5h://"))
     if is_socks and settings.tls_server_name:
@@ -24,14 +25,33 @@ def new_pool(settings: Configuration) -> RESTClientObject:
             "Put that name in the server URL of the kubeconfig, or use an HTTP proxy."
         )
     try:
-        return _SocksPool(settings) if is_socks else _KeepalivePool(settings)
+        return _SocksPool(settings) if is_socks else ConnectionPool(settings)
     except (OSError, ValueError) as error:
         raise KubeconfigError(
             f"The certificates for {settings.host} cannot be used: {error}. Renew them."
         ) from error
 
 
-class _KeepalivePool(RESTClientObject):
+class ConnectionPool(RESTClientObject):
+    """Sends encoded requests. The caller sets the timeouts."""
+
+    async def open(
+        self, method: str, url: str, headers: dict[str, str], body: bytes | None
+    ) -> aiohttp.ClientResponse:
+        """Send a request, and return once the response headers have arrived."""
+        if self.pool_manager is None:
+            self.pool_manager = self._create_pool_manager()
+        return await self.pool_manager.request(
+            method,
+            url,
+            headers=headers,
+            data=body,
+            timeout=_NO_TIMEOUT,
+            server_hostname=self.configuration.tls_server_name or None,
+            proxy=self.proxy or None,
+            proxy_headers=self.proxy_headers,
+        )
+
     def _create_connector(self) -> aiohttp.TCPConnector:
         return aiohttp.TCPConnector(
             limit=self.maxsize, ssl=self.ssl_context, socket_factory=_keepalive_socket
@@ -47,7 +67,7 @@ def _keepalive_socket(address: aiohttp.AddrInfoType) -> socket.socket:
     return opened
 
 
-class _SocksPool(RESTClientObject):
+class _SocksPool(ConnectionPool):
     def __init__(self, settings: Configuration) -> None:
         super().__init__(settings)
         self._url = urlsplit(str(settings.proxy))
@@ -68,12 +88,14 @@ class _SocksPool(RESTClientObject):
             ssl=self.ssl_context,
         )
 
-    async def request(self, *arguments: Any, **options: Any) -> Any:
+    async def open(
+        self, method: str, url: str, headers: dict[str, str], body: bytes | None
+    ) -> aiohttp.ClientResponse:
         """Send a request, and attribute a failure of the proxy to the proxy."""
         import aiohttp_socks as socks  # noqa: PLC0415 - rarely needed
 
         try:
-            return await super().request(*arguments, **options)  # type: ignore[no-untyped-call]
+            return await super().open(method, url, headers, body)
         except (
             socks.ProxyError,
             socks.ProxyConnectionError,

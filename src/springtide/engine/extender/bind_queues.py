@@ -194,7 +194,10 @@ class BindQueues:
             return
         if after.phase is BindPhase.READING:
             cached.version = ""
-        has_locked = before.phase is BindPhase.LOCKING and after.phase is BindPhase.MARKING
+        has_locked = before.phase is BindPhase.LOCKING and after.phase in {
+            BindPhase.MARKING,
+            BindPhase.CREATING,
+        }
         has_released = before.phase is BindPhase.RELEASING and after.is_ended
         has_read = before.phase is BindPhase.READING and after.phase in {
             BindPhase.WAITING,

@@ -3,6 +3,9 @@
 `step` returns the next state and at most one command, whose result is the next event. While another
 pod holds the lock, the bind waits for a lock change, the owner's deletion or a timeout. A failed
 bind releases its lock. The response is sent once, at the end.
+
+If possible, the Binding carries the annotations, which saves a write. It is conditional on the pod's
+resource version. If it fails, the separate patch follows, so a delayed copy can no longer succeed.
 """
 
 from collections.abc import Callable, Mapping
@@ -64,6 +67,7 @@ class BindPolicy(msgspec.Struct, frozen=True, kw_only=True):
     - `is_meant_elsewhere`: an unbound owner has a reservation on another node.
     - `is_allocating`: an owner is bound to the node and waits for the device plugin.
     - `objection`: why the pod with this UID must not be bound; called once the node is locked.
+    - `pod_version`: the precondition of a Binding with annotations; empty to patch separately.
     """
 
     lock_timeout_s: float
@@ -71,6 +75,7 @@ class BindPolicy(msgspec.Struct, frozen=True, kw_only=True):
     is_meant_elsewhere: Callable[[LockOwner, str], bool]
     is_allocating: Callable[[LockOwner, str], bool]
     objection: Callable[[str], str]
+    pod_version: Callable[[str], str] = lambda _uid: ""
 
 
 class BindState(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,6 +84,7 @@ class BindState(msgspec.Struct, frozen=True, kw_only=True):
     `annotations` and `labels` are written on the pod as it is marked as being bound, `marked_s` is when.
     `attempts` counts the changes of the lock that were tried, and `error` is why the bind has failed.
     `seen` has the node's locks at resource version `version`, and `written` those it last wrote.
+    `is_combined` means that the last Binding carried the annotations.
     """
 
     uid: str
@@ -92,6 +98,7 @@ class BindState(msgspec.Struct, frozen=True, kw_only=True):
     labels: MetadataPatch = {}
     phase: BindPhase = BindPhase.QUEUED
     marked_s: int = 0
+    is_combined: bool = False
     attempts: int = 0
     error: str = ""
     seen: Mapping[str, str] = {}
@@ -237,6 +244,8 @@ def _on_pod_read(bind: BindState, event: PodRead, policy: BindPolicy, *, now_s: 
         return _lock(bind, now_s) if _is_abandoned(bind, event, policy) else _wait(bind)
     if event.node == bind.node:
         return _end(replace(bind, error=""))
+    if bind.is_combined and not event.node and now_s < bind.deadline_s:
+        return _mark_locked(replace(bind, error=""), policy, now_s=now_s)
     return _undo(bind, bind.error)
 
 
@@ -305,8 +314,30 @@ def _on_node_read(
 
 def _mark_locked(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
     """Annotate the pod, unless its reservation became invalid while it waited."""
-    objection = policy.objection(bind.uid)
-    return _undo(bind, objection) if objection else _mark(bind, now_s)
+    if objection := policy.objection(bind.uid):
+        return _undo(bind, objection)
+    marking, patch = _mark(bind, now_s)
+    annotations, labels = _additions(patch.annotations), _additions(patch.labels)
+    version = policy.pod_version(bind.uid)
+    # A Binding cannot remove keys.
+    if (
+        bind.is_combined
+        or not version
+        or (annotations, labels) != (patch.annotations, patch.labels)
+    ):
+        return marking, patch
+    command = replace(_binding(bind), annotations=annotations, labels=labels, version=version)
+    return replace(marking, phase=BindPhase.CREATING, is_combined=True), command
+
+
+def _additions(patch: MetadataPatch) -> dict[str, str]:
+    return {key: value for key, value in patch.items() if value is not None}
+
+
+def _binding(bind: BindState) -> CreateBinding:
+    return CreateBinding(
+        uid=bind.uid, namespace=bind.namespace, name=bind.name, node=bind.node, bind=bind.uid
+    )
 
 
 def _on_success(bind: BindState, version: str, policy: BindPolicy, *, now_s: float) -> BindStep:
@@ -314,15 +345,7 @@ def _on_success(bind: BindState, version: str, policy: BindPolicy, *, now_s: flo
         case BindPhase.LOCKING:
             return _mark_locked(replace(bind, version=version), policy, now_s=now_s)
         case BindPhase.MARKING:
-            creating = replace(bind, phase=BindPhase.CREATING)
-            command = CreateBinding(
-                uid=bind.uid,
-                namespace=bind.namespace,
-                name=bind.name,
-                node=bind.node,
-                bind=bind.uid,
-            )
-            return creating, command
+            return replace(bind, phase=BindPhase.CREATING), _binding(bind)
         case BindPhase.RELEASING:
             return _end(replace(bind, version=version))
         case _:
@@ -330,7 +353,7 @@ def _on_success(bind: BindState, version: str, policy: BindPolicy, *, now_s: flo
             return _end(bind)
 
 
-def _mark(bind: BindState, now_s: float) -> BindStep:
+def _mark(bind: BindState, now_s: float) -> tuple[BindState, PatchPod]:
     annotations = {BIND_PHASE: BIND_ALLOCATING, BIND_TIME: str(int(now_s))}
     command = PatchPod(
         uid=bind.uid,
@@ -340,7 +363,7 @@ def _mark(bind: BindState, now_s: float) -> BindStep:
         labels=bind.labels,
         bind=bind.uid,
     )
-    return replace(bind, phase=BindPhase.MARKING, marked_s=int(now_s)), command
+    return replace(bind, phase=BindPhase.MARKING, marked_s=int(now_s), is_combined=False), command
 
 
 def _on_failure(bind: BindState, failure: CommandFailed, now_s: float) -> BindStep:

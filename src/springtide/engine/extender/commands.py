@@ -59,11 +59,16 @@ class ReadPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class CreateBinding(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """Bind a pod and add metadata to it; with a `version`, only if the pod is unchanged."""
+
     uid: str
     namespace: str
     name: str
     node: str
     bind: str = ""
+    annotations: Mapping[str, str] = {}
+    labels: Mapping[str, str] = {}
+    version: str = ""
 
 
 class EvictPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):

@@ -26,12 +26,14 @@ class DeviceFilter:
         tracking: PodTracker,
         *,
         offering: NodeCandidates | None,
+        records_success: bool = True,
     ) -> None:
         """With `offering`, return all feasible nodes instead of choosing one."""
         self._families = families
         self._selector = choosing
         self._reservations = tracking
         self._offering = offering
+        self._records_success = records_success
 
     def answer(
         self,
@@ -56,10 +58,14 @@ class DeviceFilter:
         placement = planned or self._selector.best(pod_class, names)
         if placement is None:
             return self._reject(pod, self._selector.refusals(pod_class, names), len(names))
-        recorded = self._success_event(pod, pod_class, placement, names)
+        recorded = (
+            (self._success_event(pod, pod_class, placement, names),)
+            if self._records_success
+            else ()
+        )
         node = self._selector.ledger.names[placement.row]
         patch = self._reservations.reserve(pod, node, placement.allocations, now_s=now_s)
-        return FilterDecision(node=node, patch=patch, events=(recorded,))
+        return FilterDecision(node=node, patch=patch, events=recorded)
 
     def reject(self, pod: Pod, names: Sequence[str], reason: str) -> FilterDecision:
         return self._reject(pod, dict.fromkeys(names, reason), len(names))

@@ -11,6 +11,7 @@ from springtide.engine.extender.bind_checks import BindChecks
 from springtide.engine.extender.bind_queues import BindQueues, FinishedBinds
 from springtide.engine.extender.binding import BindPolicy, BindState
 from springtide.engine.extender.candidates import NodeCandidates
+from springtide.engine.extender.combined_binding import CombinedBindings
 from springtide.engine.extender.commands import (
     AnswerBind,
     Command,
@@ -79,7 +80,13 @@ class DeviceScheduler:
         self.choosing = NodePicker(self.ledger, families, policies)
         self._offering = NodeCandidates(self.choosing, self.tracking)
         offering = self._offering if settings.leaves_choice else None
-        self._filtering = DeviceFilter(families, self.choosing, self.tracking, offering=offering)
+        self._filtering = DeviceFilter(
+            families,
+            self.choosing,
+            self.tracking,
+            offering=offering,
+            records_success=settings.records_success,
+        )
         self._classes = DeviceClassifier(families, self.ledger)
         self._limiting = QuotaCache(families)
         self._unsupported = settings.unsupported_resources
@@ -96,12 +103,16 @@ class DeviceScheduler:
         self._names: dict[LockOwner, str] = {}
         self._keys: dict[str, LockOwner] = {}
         self._objecting = BindChecks(self.tracking, self.holders, leads=self._may_write)
+        self._combined = CombinedBindings(
+            is_enabled=settings.annotates_in_binding and settings.writes_at_bind
+        )
         policy = BindPolicy(
             lock_timeout_s=settings.lock_timeout_s,
             is_alive=self._is_awaited,
             is_meant_elsewhere=self._is_meant_elsewhere,
             is_allocating=self._is_allocating,
             objection=self._objecting.outdated,
+            pod_version=self._combined.version,
         )
         self._queues = BindQueues(self.stock, policy)
 
@@ -117,7 +128,7 @@ class DeviceScheduler:
         self.stock.forget(name)
         return self._went_on(self._queues.lock_seen(name, now_s=now_s))
 
-    def pod_seen(self, pod: Pod, *, now_s: float) -> Commands:
+    def pod_seen(self, pod: Pod, *, now_s: float, version: str = "") -> Commands:
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
@@ -127,7 +138,7 @@ class DeviceScheduler:
             self.eviction_policy.mark_leaving(pod.uid, now_s=now_s)
         if pod.uid in self.tracking.waiting or pod.uid in self.holders:
             self._know(pod)
-        return self._led(found)
+        return self._led((*found, *self._combined.pod_seen(pod, version)))
 
     def pod_gone(self, uid: str, *, now_s: float) -> Commands:
         """Handle a pod that was deleted or is missing from a relist."""
@@ -355,7 +366,7 @@ class DeviceScheduler:
         )
         # After a change of leader, the annotations may already be the new leader's.
         return (
-            event,
+            *((event,) if bind.error or self.settings.records_success else ()),
             *(clearing if self._may_write() else ()),
             AnswerBind(uid=bind.uid, error=bind.error),
         )
@@ -374,6 +385,7 @@ class DeviceScheduler:
         """Cancel a finished pod's bind, and resume the binds that wait for its lock."""
         self.preemption.forget(uid)
         self.eviction_policy.spare(uid)
+        self._combined.forget(uid)
         key = self._keys.pop(uid, None)
         if key is None:
             return ()

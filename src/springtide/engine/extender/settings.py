@@ -18,6 +18,8 @@ class DeviceSchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
     - `lock_wait_s`, `single_wait_s`: how long gang members and other pods wait for the lock.
     - `reservation_timeout_s`: lifetime of a reservation that is not bound.
     - `writes_at_bind`: annotate the pod during bind instead of filter.
+    - `annotates_in_binding`: with `writes_at_bind`, let the Binding carry the annotations.
+    - `records_success`: record events for successful filter and bind calls too.
     - `handshake_again_s`: minimum interval between handshake requests.
     - `utc_offset_s`: offset of the local time in which handshakes are written.
     - `leaves_choice`: filter returns all feasible nodes, and bind makes the reservation.
@@ -33,6 +35,8 @@ class DeviceSchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
     single_wait_s: float = 28.0
     reservation_timeout_s: float = 10 * MINUTE_S
     writes_at_bind: bool = False
+    annotates_in_binding: bool = False
+    records_success: bool = True
     handshake_timeout_s: float = handshake.TIMEOUT_S
     handshake_again_s: float = 15.0
     utc_offset_s: int = 0

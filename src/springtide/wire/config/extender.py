@@ -120,6 +120,8 @@ class ExtenderDocument(Strict, frozen=True, kw_only=True):
     """Lifetime of an unbound reservation."""
     reservation_written_at: Literal["bind", "filter"] = "bind"
     """When to annotate the pod. Use `filter` if there is no `bindVerb`."""
+    success_events: bool = True
+    """Record `FilteringSucceed` and `BindingSucceed`, as HAMi does. Costs two API writes per pod."""
     request_timeout: str = "10s"
     """Timeout of API server requests."""
     shutdown_delay: str = "5s"

@@ -298,3 +298,49 @@ def test_a_pod_that_somebody_else_binds_unwritten_is_told_what_to_configure() ->
     )
     assert "reservationWrittenAt" in cluster.events()[-1]
     assert cluster.used("n1") == {}
+
+
+IN_BINDING = replace(AT_BIND, annotates_in_binding=True)
+
+
+def schedule(cluster, name, node):
+    cluster.filter(cluster.create(whole(name)), [node])
+    assert cluster.bind(f"default/{name}", node) == ""
+    return cluster.pods[f"default/{name}"]
+
+
+def test_two_writes_leave_the_same_pod_as_a_separate_patch():
+    cluster = two_nodes(replace(IN_BINDING, records_success=False))
+
+    assert schedule(cluster, "p", "n1") == schedule(two_nodes(), "p", "n1")
+    kinds = [type(each).__name__ for each in cluster.performed]
+    assert kinds == ["PatchNode", "CreateBinding", "AnswerBind"]
+
+
+def test_failures_are_recorded_without_success_events():
+    cluster = two_nodes(replace(IN_BINDING, records_success=False))
+    cluster.filter(whole("p"), ["n1"])
+    cluster.faults[CreateBinding] = [server_error()] * 2
+
+    error = cluster.bind(P, "n1")
+
+    assert cluster.events() == [f"BindingFailed: {error}"]
+
+
+def test_pods_get_the_node_label_if_the_api_server_does_not_copy_it():
+    cluster = two_nodes(IN_BINDING)
+    cluster.binding_copies_labels = False
+
+    first, second = schedule(cluster, "p", "n1"), schedule(cluster, "q", "n2")
+
+    assert (first.labels[NODE], second.labels[NODE]) == ("n1", "n2")
+    assert [bool(each.annotations) for each in pod_patches(cluster)] == [False, True]
+
+
+def test_a_failed_combined_binding_is_repeated_in_two_steps():
+    cluster = two_nodes(IN_BINDING)
+    cluster.faults[CreateBinding] = [server_error()]
+
+    assert schedule(cluster, "p", "n1") == schedule(two_nodes(), "p", "n1")
+    bindings = [each for each in cluster.performed if isinstance(each, CreateBinding)]
+    assert [bool(each.version) for each in bindings] == [True, False]
