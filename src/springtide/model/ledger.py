@@ -251,7 +251,9 @@ class Ledger:
             assert holding.uid not in self.holdings, holding.uid
             self.holdings[holding.uid] = holding
             for family, taken in holding.shares:
-                shares.setdefault(family, []).extend([(holding.row, share) for share in taken])
+                pairs = shares.setdefault(family, [])
+                for share in taken:
+                    pairs.append((holding.row, share))
         for family, pairs in shares.items():
             self.device_columns(family).take_all(pairs)
         self._count_all(holdings, 1)

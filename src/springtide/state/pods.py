@@ -56,6 +56,8 @@ def collect_pods(
 
 def with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]:
     """Make UIDs unique; copied manifests often share one."""
+    if len({pod.uid for pod in pods}) == len(pods):
+        return pods
     seen: set[str] = set()
     apart = []
     for pod in pods:

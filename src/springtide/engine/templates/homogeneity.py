@@ -61,7 +61,9 @@ def reset_devices(group: str, inventory: Inventory) -> tuple[Device, ...]:
             status=(),
             links=tuple(
                 sorted((ids[other], score) for other, score in device.links if other in ids)
-            ),
+            )
+            if device.links
+            else (),
         )
         for device in inventory.devices
     )
@@ -70,6 +72,8 @@ def reset_devices(group: str, inventory: Inventory) -> tuple[Device, ...]:
 def _strict(samples: Sequence[Sample]) -> tuple[Device, ...] | str:
     node, first = samples[0]
     for other, devices in samples[1:]:
+        if devices == first:
+            continue
         if len(devices) != len(first):
             return f"{len(first)} devices on {node}, {len(devices)} on {other}"
         for position, (one, two) in enumerate(zip(first, devices, strict=True)):

@@ -89,6 +89,9 @@ def decode(
         return unreadable_allocation(FAMILY_NAME, pod, f"{ALLOCATED}: {error}")
     if "[" in text:
         written = tuple(tuple(map(decode_instance, grants)) for grants in written)
+    is_aligned = not pod.spec.init_containers and len(written) >= len(pod.spec.containers)
+    if is_aligned and MIG_ALLOCATIONS not in pod.annotations:
+        return Allocation(family=FAMILY_NAME, containers=written, init_count=0)
     reservations = _read_reservations(pod)
     granted = _with_instances(written, reservations) if reservations else written
     has_request = _requests_gpus(pod.spec, config)

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from springtide.engine.devices.charges import positions, share_of
 from springtide.engine.devices.peak_usage import DeviceCharge, collapse
-from springtide.model.device import Allocation, DeviceShare, Inventory, MigPlacement
+from springtide.model.device import Allocation, DeviceGrant, DeviceShare, Inventory, MigPlacement
 from springtide.vendors.nvidia import mig
 
 _WITHOUT_MIG = "hami-core"
@@ -18,6 +18,9 @@ Reserved = dict[str, list[MigPlacement]]
 
 def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
     """Return the shares of this allocation; cards that the node does not have are left out."""
+    match allocation.containers:
+        case ((grant,),) if grant.mig_placement is None and not allocation.unclaimed:
+            return _single_grant(grant, inventory)
     reserved = _reserved(allocation)
     charges = collapse(allocation.containers, allocation.init_count, allocation.sidecars)
     if not reserved:
@@ -25,6 +28,23 @@ def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare
     shares = [share for charge in charges for share in _charged(charge, inventory, reserved)]
     shares.extend(_left_over(reserved, inventory))
     return tuple(shares)
+
+
+def _single_grant(grant: DeviceGrant, inventory: Inventory) -> tuple[DeviceShare, ...]:
+    """Handle the usual case, which needs no peak over containers."""
+    name = grant.device_id
+    return tuple(
+        [
+            DeviceShare(
+                position=position,
+                memory_mib=max(grant.memory_mib, 0),
+                cores=max(grant.cores, 0),
+                is_opaque=device.mode == mig.MODE,
+            )
+            for position, device in enumerate(inventory.devices)
+            if device.id == name
+        ]
+    )
 
 
 def _without_reservations(

@@ -5,6 +5,7 @@ Segments are positional: init containers come first, and a container without dev
 one. The final `;` yields an extra empty segment.
 """
 
+import re
 from collections.abc import Sequence
 
 from springtide.model.device import DeviceGrant
@@ -12,6 +13,8 @@ from springtide.wire.hami.errors import MalformedAnnotationError
 from springtide.wire.hami.numbers import read_int32
 
 _FIELDS = 4
+_ONE_DEVICE = re.compile(r"([^,:;]+),([^,:;]*),([0-9]{1,9}),([0-9]{1,9}):;")
+"""The usual value. Nine digits always fit an int32."""
 
 
 def encode(containers: Sequence[Sequence[DeviceGrant]]) -> str:
@@ -26,6 +29,11 @@ def decode(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
 
 def entries(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
     """Like `decode`, but drop the last segment if it is empty."""
+    if found := _ONE_DEVICE.fullmatch(text):
+        name, kind, memory, cores = found.groups()
+        return (
+            (DeviceGrant(device_id=name, type=kind, memory_mib=int(memory), cores=int(cores)),),
+        )
     decoded = decode(text)
     return decoded if decoded[-1] else decoded[:-1]
 

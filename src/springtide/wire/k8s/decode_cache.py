@@ -36,6 +36,9 @@ _QUANTITIES: Final = msgspec.json.Decoder(Quantities)
 _REQUIREMENTS: Final = msgspec.json.Decoder(ResourceRequirements)
 _IMAGES: Final = msgspec.json.Decoder(tuple[ContainerImage, ...])
 
+fragment_key: Final = msgspec.json.Encoder().encode
+"""Joins raw fragments and plain values into a cache key, much faster than copying each fragment."""
+
 
 class DecodeCache:
     """Converted fragments keyed by their bytes, and interned pod specs.

@@ -5,6 +5,7 @@ applies API server defaults: host ports for `hostNetwork` pods, and requests fro
 """
 
 from collections.abc import Hashable, Iterable
+from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -15,7 +16,7 @@ from springtide.model.pod import Container, HostPort, PodClaim, PodSpec
 from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, EphemeralVolume, Volume
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.class_admission import NEVER
-from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, is_present
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, fragment_key, is_present
 from springtide.wire.k8s.pod_affinity import to_inter_pod_constraints
 from springtide.wire.k8s.pod_defaults import apply_request_defaults
 from springtide.wire.k8s.unevaluated import unevaluated_fields
@@ -31,6 +32,9 @@ _RESTART_ALL_ACTION: Final = "RestartAllContainers"
 DEFAULT_SCHEDULER: Final = "default-scheduler"
 ALWAYS: Final = "Always"
 
+_CONTAINER_KEY: Final = attrgetter(
+    "name", "resources", "ports", "restart_policy", "restart_policy_rules"
+)
 _LABELS: Final = msgspec.json.Decoder(dict[str, str])
 _AFFINITY: Final = msgspec.json.Decoder(schema.Affinity)
 _TOLERATIONS: Final = msgspec.json.Decoder(tuple[Toleration, ...])
@@ -52,40 +56,27 @@ def to_spec(
 
 def _key(read: schema.PodSpec, *, is_manifest: bool) -> Hashable:
     """Return a cache key of all relevant fields, without converting them."""
-    return (
-        _containers_key(read.containers),
-        _containers_key(read.init_containers),
-        bytes(read.node_selector),
-        bytes(read.affinity),
-        bytes(read.tolerations),
-        bytes(read.topology_spread_constraints),
-        bytes(read.overhead),
-        bytes(read.resources),
-        read.scheduler_name,
-        read.priority,
-        read.preemption_policy,
-        read.scheduling_gates,
-        read.resource_claims,
-        # Other volumes have generated names that differ per pod.
-        tuple([each for each in read.volumes if each.decides]),
-        is_manifest,
-        read.host_network,
-        read.host_users,
-    )
-
-
-def _containers_key(containers: tuple[schema.Container, ...]) -> Hashable:
-    return tuple(
-        [
-            (
-                each.name,
-                bytes(each.resources),
-                bytes(each.ports),
-                each.restart_policy,
-                each.restart_policy_rules,
-            )
-            for each in containers
-        ]
+    return fragment_key(
+        (
+            [*map(_CONTAINER_KEY, read.containers)],
+            [*map(_CONTAINER_KEY, read.init_containers)],
+            read.node_selector,
+            read.affinity,
+            read.tolerations,
+            read.topology_spread_constraints,
+            read.overhead,
+            read.resources,
+            read.scheduler_name,
+            read.priority,
+            read.preemption_policy,
+            read.scheduling_gates,
+            read.resource_claims,
+            # Other volumes have generated names that differ per pod.
+            [each for each in read.volumes if each.decides],
+            is_manifest,
+            read.host_network,
+            read.host_users,
+        )
     )
 
 

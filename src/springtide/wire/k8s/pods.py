@@ -3,7 +3,6 @@
 A stored pod is converted as is. A manifest, which has no UID or status, gets admission defaults.
 """
 
-from collections.abc import Hashable
 from typing import Final
 
 from msgspec import Raw
@@ -12,7 +11,7 @@ from springtide.model.pod import Container, ContainerResize, Owner, Pod, PodResi
 from springtide.model.resources import Resources
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.decode_cache import DecodeCache, is_present
+from springtide.wire.k8s.decode_cache import DecodeCache, fragment_key, is_present
 from springtide.wire.k8s.gang_links import gang_links
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
@@ -45,7 +44,7 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
     if is_manifest:
         spec = merge_label_keys(spec, metadata.labels)
     unscheduled = _unscheduled(status.conditions)
-    owner = to_owner(metadata)
+    owner, claims = to_owner(metadata), status.resource_claim_statuses
     return Pod(
         namespace=namespace,
         name=metadata.name,
@@ -65,9 +64,9 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
         is_preempted=bool(metadata.deletion_timestamp) and _is_preempted(status.conditions),
         is_init_done=_is_init_done(status.init_container_statuses),
         resize=to_resize(status, spec, parts),
-        made_claims=tuple(
-            (each.name, each.resource_claim_name or "") for each in status.resource_claim_statuses
-        ),
+        made_claims=tuple((each.name, each.resource_claim_name or "") for each in claims)
+        if claims
+        else (),
         priority_class=read.spec.priority_class_name,
         has_deadline=read.spec.active_deadline_seconds is not None,
         deleted=metadata.deletion_timestamp or "",
@@ -124,21 +123,16 @@ def to_resize(status: schema.PodStatus, spec: PodSpec, parts: DecodeCache) -> Po
     infeasible.
     """
     is_infeasible = _is_infeasible(status.conditions)
-    key = (
-        spec,
-        _key(status.container_statuses),
-        _key(status.init_container_statuses),
-        bytes(status.allocated_resources),
-        bytes(status.resources),
-        is_infeasible,
+    statuses = status.container_statuses + status.init_container_statuses
+    reported = fragment_key(
+        (
+            [(each.name, each.allocated_resources, each.resources) for each in statuses],
+            status.allocated_resources,
+            status.resources,
+        )
     )
+    key = spec, reported, is_infeasible
     return parts.resize(key, lambda: _resize(status, spec, parts, is_infeasible=is_infeasible))
-
-
-def _key(statuses: tuple[schema.ContainerStatus, ...]) -> Hashable:
-    return tuple(
-        [(each.name, bytes(each.allocated_resources), bytes(each.resources)) for each in statuses]
-    )
 
 
 def _resize(
@@ -192,5 +186,7 @@ def _containers(spec: PodSpec) -> tuple[Container, ...]:
 
 def _is_infeasible(conditions: tuple[schema.Condition, ...]) -> bool:
     # The first condition of this type applies, as in Kubernetes.
-    pending = next((each for each in conditions if each.type == RESIZE_PENDING), None)
-    return pending is not None and pending.reason == INFEASIBLE
+    for each in conditions:
+        if each.type == RESIZE_PENDING:
+            return each.reason == INFEASIBLE
+    return False
