@@ -14,24 +14,10 @@ import click
 
 from springtide import __version__
 from springtide.base.errors import SpringtideError
-from springtide.cli.autoscaler.command import autoscaler
-from springtide.cli.bench.command import bench
-from springtide.cli.completion.command import completion
-from springtide.cli.consolidate.command import consolidate
-from springtide.cli.demo import demo
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
-from springtide.cli.extender.command import extender
-from springtide.cli.gang.command import gang
-from springtide.cli.groups.command import groups
-from springtide.cli.headroom.command import headroom
+from springtide.cli.lazy_commands import LazyCommands
 from springtide.cli.options import SuggestingGroup
 from springtide.cli.output.stderr import write_error
-from springtide.cli.plan.command import plan
-from springtide.cli.profile.command import profile
-from springtide.cli.replay.command import replay
-from springtide.cli.replicas.command import replicas
-from springtide.cli.snapshot.command import snapshot
-from springtide.cli.why.command import why
 
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -39,10 +25,28 @@ _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
 _SERVERS: Final = frozenset({"autoscaler", "extender", "replicas"})
 """A crash of these may not be reproducible, so its traceback is always printed."""
 _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
+_COMMAND_MODULES: Final = {
+    "autoscaler": "springtide.cli.autoscaler.command",
+    "bench": "springtide.cli.bench.command",
+    "completion": "springtide.cli.completion.command",
+    "consolidate": "springtide.cli.consolidate.command",
+    "demo": "springtide.cli.demo",
+    "extender": "springtide.cli.extender.command",
+    "gang": "springtide.cli.gang.command",
+    "groups": "springtide.cli.groups.command",
+    "headroom": "springtide.cli.headroom.command",
+    "plan": "springtide.cli.plan.command",
+    "profile": "springtide.cli.profile.command",
+    "replay": "springtide.cli.replay.command",
+    "replicas": "springtide.cli.replicas.command",
+    "snapshot": "springtide.cli.snapshot.command",
+    "why": "springtide.cli.why.command",
+}
 
 
 @click.group(
     cls=SuggestingGroup,
+    commands=LazyCommands(_COMMAND_MODULES),
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="Exit codes: 0 success, 1 negative or incomplete result, 2 invalid usage or input, 3 "
     "cluster or server unreachable, 4 access denied, 70 internal error, 130 interrupted.",
@@ -56,23 +60,6 @@ def springtide() -> None:
 def version() -> None:
     """Print the version."""
     click.echo(f"springtide {__version__}")
-
-
-springtide.add_command(plan)
-springtide.add_command(consolidate)
-springtide.add_command(headroom)
-springtide.add_command(why)
-springtide.add_command(groups)
-springtide.add_command(gang)
-springtide.add_command(replay)
-springtide.add_command(profile)
-springtide.add_command(snapshot)
-springtide.add_command(extender)
-springtide.add_command(autoscaler)
-springtide.add_command(replicas)
-springtide.add_command(bench)
-springtide.add_command(demo)
-springtide.add_command(completion)
 
 
 def main() -> NoReturn:

@@ -64,24 +64,23 @@ def assemble(
     placed, waiting, deferred = partition_pods(pods, ledger.rows, found.device_objects)
     defaults = DefaultSelectors(found.selecting, spreading) if spreading else None
     read_keys = _read_keys(found, pods, waiting, defaults)
-    ledger.hold_all(
-        [
-            bound_holding(
-                pod,
-                row,
-                shares=shares_of(ledger, pod, row, families, problems),
-                presence=presence_of(pod, read_keys, with_preferences=with_preferences),
-                charges=charges_of(pod, families, quotas=ledger.quotas),
-            )
-            for pod, place in placed
-            if (row := ledger.rows.get(place)) is not None
-        ]
-    )
-    unbooked = unbooked_pods(placed, ledger, selector)
-    problems.extend(unbooked)
+    holdings, without_shares = [], []
+    pods_on: dict[str, list[Pod]] = defaultdict(list)
+    # One pass: the pods of a large cluster do not fit in the CPU's cache.
     for pod, place in placed:
-        if place not in ledger.rows:
-            ledger.quotas.stand(pod.namespace, charges_of(pod, families, quotas=ledger.quotas))
+        pods_on[place].append(pod)
+        charges = charges_of(pod, families, quotas=ledger.quotas) if found.quotas else ()
+        if (row := ledger.rows.get(place)) is None:
+            ledger.quotas.stand(pod.namespace, charges)
+            continue
+        shares = shares_of(ledger, pod, row, families, problems)
+        presence = presence_of(pod, read_keys, with_preferences=with_preferences)
+        holdings.append(bound_holding(pod, row, shares=shares, presence=presence, charges=charges))
+        if not shares:
+            without_shares.append((pod, place))
+    ledger.hold_all(holdings)
+    unbooked = unbooked_pods(without_shares, ledger, selector)
+    problems.extend(unbooked)
     over_quota = denied_by_device_quota(new, families, quotas=ledger.quotas)
     new = [pod for pod in new if pod.uid not in over_quota]
     over_quota |= denied_by_quota(found.quotas, found.pods, new, problems, probes=probes)
@@ -90,9 +89,6 @@ def assemble(
     deferred = [each for each in deferred if each[0].uid not in over_quota]
     collected = collect_gangs(pods, found.pod_groups, placed=placed, waiting=waiting)
     problems.extend(collected.problems)
-    pods_on: dict[str, list[Pod]] = defaultdict(list)
-    for pod, place in placed:
-        pods_on[place].append(pod)
     slices_on = slices_by_node(found.device_objects.slices.values())
     fleet = TemplateInputs(
         devices=found.device_objects,

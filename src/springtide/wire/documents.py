@@ -6,6 +6,7 @@ syntax error or an invalid Springtide document raises an error with file, line a
 """
 
 import re
+from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -176,7 +177,9 @@ class _InputDecoder:
             self._route(data, origin)
             return
         if listed.kind.endswith("List"):
-            self._objects.add_list(listed, origin.label, data)
+            items = deque(listed.items)
+            del listed
+            self._objects.drain_items(items, origin.label, data)
         else:
             self._route(data, origin)
 

@@ -5,6 +5,7 @@ without a valid reservation, or with one although the card is not in MIG mode.
 """
 
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 
 from springtide.engine.devices.charges import positions, share_of
 from springtide.engine.devices.peak_usage import DeviceCharge, collapse
@@ -32,19 +33,22 @@ def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare
 
 def _single_grant(grant: DeviceGrant, inventory: Inventory) -> tuple[DeviceShare, ...]:
     """Handle the usual case, which needs no peak over containers."""
-    name = grant.device_id
-    return tuple(
-        [
-            DeviceShare(
-                position=position,
-                memory_mib=max(grant.memory_mib, 0),
-                cores=max(grant.cores, 0),
-                is_opaque=device.mode == mig.MODE,
-            )
-            for position, device in enumerate(inventory.devices)
-            if device.id == name
-        ]
+    shares: tuple[DeviceShare, ...] = ()
+    for position in positions(inventory).get(grant.device_id, ()):
+        mode = inventory.devices[position].mode
+        shares += _interned_share(position, grant.memory_mib, grant.cores, mode)
+    return shares
+
+
+@lru_cache(maxsize=4096)
+def _interned_share(position: int, memory_mib: int, cores: int, mode: str) -> tuple[DeviceShare]:
+    share = DeviceShare(
+        position=position,
+        memory_mib=max(memory_mib, 0),
+        cores=max(cores, 0),
+        is_opaque=mode == mig.MODE,
     )
+    return (share,)
 
 
 def _without_reservations(

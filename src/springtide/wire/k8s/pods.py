@@ -3,6 +3,7 @@
 A stored pod is converted as is. A manifest, which has no UID or status, gets admission defaults.
 """
 
+from functools import lru_cache
 from typing import Final
 
 from msgspec import Raw
@@ -83,8 +84,13 @@ def to_owner(metadata: schema.Metadata) -> Owner | None:
     """Return the controller of an object, None if it has none."""
     for each in metadata.owner_references:
         if each.controller:
-            return Owner(kind=each.kind, name=each.name, uid=each.uid)
+            return _interned_owner(each.kind, each.name, each.uid)
     return None
+
+
+@lru_cache(maxsize=1024)
+def _interned_owner(kind: str, name: str, uid: str) -> Owner:
+    return Owner(kind=kind, name=name, uid=uid)
 
 
 def _local_volumes(volumes: tuple[schema.Volume, ...]) -> tuple[str, ...]:
