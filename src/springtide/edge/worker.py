@@ -53,6 +53,9 @@ async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float)
 async def _feed(process: Process, pieces: Iterable[bytes]) -> None:
     assert process.stdin is not None
     for piece in pieces:
+        if process.stdin.is_closing():
+            # The worker has exited. uvloop would raise RuntimeError.
+            return
         process.stdin.write(piece)
         await process.stdin.drain()
         # drain() does not yield while the buffer has space.

@@ -150,8 +150,9 @@ class SchedulerDriver:
         if self.is_stopping:
             return STOPPING
         try:
-            async with asyncio.timeout(self._waits.ready_s):
-                await self.ready.wait()
+            if not self.ready.is_set():
+                async with asyncio.timeout(self._waits.ready_s):
+                    await self.ready.wait()
         except TimeoutError:
             return NOT_READY
         # After a stall, the lease may have expired before the elector has reported it.

@@ -161,7 +161,7 @@ class KubeConnection:
         }
         # This also reloads an expired service account token.
         if token := await settings.get_api_key_with_prefix(_SCHEME, alias="authorization"):
-            headers["Authorization"] = token
+            headers["authorization"] = token
         url = settings.host + request.path
         if request.query:
             url += "?" + urlencode(request.query, safe="/", quote_via=quote)
