@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
+import uvloop
 
 from springtide.edge.worker import WorkerError, run_worker
 
@@ -58,3 +59,10 @@ def test_one_that_takes_too_long_is_ended() -> None:
 
     with pytest.raises(WorkerError, match=r"timed out after 0\.3 s"):
         asyncio.run(run_worker(ECHO, for_ever(), time_s_max=0.3))
+
+
+def test_an_exit_during_input_is_reported_on_uvloop():
+    endless = iter(lambda: b" " * 4096, None)
+
+    with pytest.raises(WorkerError, match="exited with code 1"):
+        uvloop.run(run_worker("no_such_module", endless, time_s_max=60))

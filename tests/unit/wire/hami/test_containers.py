@@ -125,3 +125,11 @@ def test_a_list_whose_end_is_missing_loses_no_device(text: str, ids: list[list[s
     read = containers.entries(text)
 
     assert [[grant.device_id for grant in grants] for grants in read] == ids
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["a,N,1,0:;", "a,,007,999999999:;", ",N,1,0:;", "a,N,-1,+2:;", ";a,N,1,0:;", "a,N,1,0,9:;"],
+)
+def test_the_single_device_fast_path_agrees_with_the_general_decoder(text):
+    assert containers.entries(text) == containers.decode(text)[:-1]
