@@ -20,6 +20,8 @@ from springtide.wire.ascend.values import is_integer
 PROFILE_ANNOTATION: Final = "springtide.io/daily-replicas"
 DAY_HOURS: Final = 24
 _BACKGROUND_HOURS: Final = (1, 2, 3)
+# Creation times sort as text. Background pods are younger than every workload.
+_EARLIER, _LATER = "9998", "9999"
 _DRAWS: Final = 1_000_000
 _ALLOCATION: Final = re.compile(r"huawei\.com/(Ascend|npu).*|hami\.io/.*(allocated?|-node|-phase)")
 
@@ -47,7 +49,13 @@ def background_demand(
             # No real pod has a name with a colon.
             name = f"background:{hour}:{index}"
             preferences = replace(template.preferences, images=(name,))
-            pod = replace(template, name=name, uid=name, preferences=preferences)
+            pod = replace(
+                template,
+                name=name,
+                uid=name,
+                created=f"{_LATER}/{hour:04}",
+                preferences=preferences,
+            )
             lifetime = _BACKGROUND_HOURS[rng.choice_index(len(_BACKGROUND_HOURS))]
             for wanted in demand[hour : hour + lifetime]:
                 wanted.append(pod)
@@ -71,7 +79,14 @@ def _profile(job: Job) -> list[int]:
 
 def _unbound(pod: Pod) -> Pod:
     kept = {key: text for key, text in pod.annotations.items() if not _ALLOCATION.fullmatch(key)}
-    return replace(pod, node_name="", nominated_node="", phase="Pending", annotations=kept)
+    return replace(
+        pod,
+        node_name="",
+        nominated_node="",
+        phase="Pending",
+        created=pod.created or _EARLIER,
+        annotations=kept,
+    )
 
 
 def _background_templates(jobs: Sequence[Job], nodes: Sequence[Node]) -> Iterator[Pod]:
@@ -91,6 +106,5 @@ def _background_templates(jobs: Sequence[Job], nodes: Sequence[Node]) -> Iterato
                     annotations=annotations,
                     owner=None,
                     gang_links=(),
-                    created="",
                 )
                 break

@@ -1,6 +1,6 @@
 """Which pods may be evicted together, and in which order they are considered.
 
-A gang is evicted whole, except for the pods that it runs beyond its minimum.
+A gang is evicted whole, except for the pods or blocks that it runs beyond its minimum.
 """
 
 from collections import Counter, defaultdict
@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import requested
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Job, Task
@@ -87,18 +88,29 @@ def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
 def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
     """Yield sets of tasks, and whether evicting one stops the job."""
     placed = [task for task in job.tasks if session.row_of(task) is not None]
-    if job.minimum == 1 and not job.role_minimums:
+    size = _block_size(session, job) if len(placed) > 1 else 1
+    if job.minimum == size == 1 and not job.role_minimums:
         yield from (((task,), len(placed) == 1) for task in reversed(placed))
         return
     surplus = len(placed) + job.succeeded - job.minimum
     spare = Counter(task.role for task in placed) - Counter(dict(job.role_minimums))
-    for task in reversed(placed):
-        if surplus > 0 and spare[task.role]:
-            surplus -= 1
-            spare[task.role] -= 1
-            yield (task,), False
+    # Helper pods come first, so blocks are aligned with the end.
+    for end in range(len(job.tasks), size - 1, -size) if surplus > 0 else ():
+        block = [task for task in job.tasks[end - size : end] if session.row_of(task) is not None]
+        roles = Counter(task.role for task in block)
+        if 0 < len(block) <= surplus and roles <= spare:
+            surplus -= len(block)
+            spare -= roles
+            yield block, False
     if placed:
         yield placed, True
+
+
+def _block_size(session: Session, job: Job) -> int:
+    try:
+        return session.policy(job).block_size
+    except InvalidJobError:
+        return 1
 
 
 def _is_protected(job: Job, task: Task) -> bool:
