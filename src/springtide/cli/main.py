@@ -22,7 +22,7 @@ from springtide.cli.output.stderr import write_error
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
-_SERVERS: Final = frozenset({"autoscaler", "extender", "replicas"})
+_SERVERS: Final = frozenset({"autoscaler", "extender", "gang", "replicas", "ui"})
 """A crash of these may not be reproducible, so its traceback is always printed."""
 _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 _COMMAND_MODULES: Final = {
@@ -31,6 +31,7 @@ _COMMAND_MODULES: Final = {
     "completion": "springtide.cli.completion.command",
     "consolidate": "springtide.cli.consolidate.command",
     "demo": "springtide.cli.demo",
+    "doctor": "springtide.cli.doctor.command",
     "extender": "springtide.cli.extender.command",
     "gang": "springtide.cli.gang.command",
     "groups": "springtide.cli.groups.command",
@@ -40,6 +41,7 @@ _COMMAND_MODULES: Final = {
     "replay": "springtide.cli.replay.command",
     "replicas": "springtide.cli.replicas.command",
     "snapshot": "springtide.cli.snapshot.command",
+    "ui": "springtide.cli.ui.command",
     "why": "springtide.cli.why.command",
 }
 
