@@ -1,6 +1,6 @@
 """Run benchmarks, each in its own process, and print one measurement per line.
 
-A benchmark is a module in this directory with a `measure` function. The exit status is 1 if one
+A benchmark is a module in this directory with a `measure()` function. The exit status is 1 if one
 fails or misses its budget in `budgets.toml`.
 """
 
@@ -20,7 +20,7 @@ sys.path.insert(0, str(ROOT.parent))
 from bench import baseline  # noqa: E402
 from bench.figure import Figure  # noqa: E402
 
-BENCHES = sorted(path.stem for path in ROOT.glob("*.py") if "\ndef measure(" in path.read_text())
+BENCHES = sorted(path.stem for path in ROOT.glob("*.py") if "\ndef measure()" in path.read_text())
 WITHOUT_GC = frozenset({
     "claims", "decode", "device_selectors", "estimate", "explanations", "filters", "first_sight",
     "gangs", "headroom", "overlay", "plan_cost", "plan_dump", "replay", "schedulable", "scheduling",
