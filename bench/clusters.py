@@ -150,17 +150,20 @@ def dump(
     The first two pods on each card use `placed_share` of its memory each; the rest use none.
     """
     asks = shapes(shape_count)
-    items = [node(index, groups) for index in range(nodes)]
+    listed = [node(index, groups) for index in range(nodes)]
+    items = [json.dumps(each) for each in listed]
     for index in range(placed):
         row, card = index % nodes, index // nodes
-        name = items[row]["metadata"]["name"]
+        name = listed[row]["metadata"]["name"]
         memory_mib = int(CARDS[row % groups % len(CARDS)][2] * placed_share) if card < 16 else 0
         ask = {**asks[index % shape_count], "gpumem": memory_mib}
         placed_on = (name, f"GPU-{row:05d}-{card % 8}" if memory_mib else "")
-        items.append(pod(index, ask, placed=placed_on, memory_mib=memory_mib))
-    for index in range(pending):
-        items.append(pod(placed + index, asks[index % shape_count], placed=None))  # noqa: PERF401 - two kinds of pods, one way to add them
-    return json.dumps({"apiVersion": "v1", "items": items, "kind": "List"}).encode()
+        items.append(json.dumps(pod(index, ask, placed=placed_on, memory_mib=memory_mib)))
+    items += [
+        json.dumps(pod(placed + index, asks[index % shape_count], placed=None))
+        for index in range(pending)
+    ]
+    return f'{{"apiVersion": "v1", "items": [{", ".join(items)}], "kind": "List"}}'.encode()
 
 
 def node_groups(count: int, *, max_size: int = 1000) -> bytes:

@@ -27,7 +27,6 @@ from springtide.state.extenders.classification import (
     summarize_assumed,
     summarize_called,
 )
-from springtide.state.extenders.request_bodies import RequestBodyCache
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
@@ -107,11 +106,11 @@ def _open_clients(
 ) -> ExtenderClients:
     # Imported late: it takes as long as a small plan, and most plans call no extender.
     from springtide.edge.http import BatchClient  # noqa: PLC0415
-    from springtide.state.extenders import http_filter  # noqa: PLC0415
+    from springtide.state.extenders import http_filter, request_bodies  # noqa: PLC0415
 
     given = found.scheduler
     assert given is not None
-    bodies = RequestBodyCache(
+    bodies = request_bodies.RequestBodyCache(
         found.raws,
         stored=frozenset(pod.key for pod in found.pods),
         templates=[
