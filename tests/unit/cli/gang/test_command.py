@@ -111,7 +111,9 @@ def test_vnpus_reach_the_hit_rate(gang, churn, least):
     assert not churn or runs["baseline"]["hitRate"] < least
 
 
-@pytest.mark.parametrize(("hold", "churn", "days", "least"), [("0s", 0, 3, 0.8), ("24h", 0.2, 2, 1)])
+@pytest.mark.parametrize(
+    ("hold", "churn", "days", "least"), [("0s", 0, 3, 0.8), ("24h", 0.2, 2, 1)]
+)
 def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, hold, churn, days, least):
     config = tmp_path / "scheduler.yaml"
     text = (EXAMPLES / "tidal/scheduler.yaml").read_text()
