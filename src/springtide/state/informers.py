@@ -20,13 +20,14 @@ from springtide.edge.cluster import (
     Added,
     Cluster,
     Deleted,
-    GoneError,
+    ForbiddenError,
     InformerEvent,
     Interrupted,
     NotServedError,
     Resumed,
     Synced,
     TypedResource,
+    UnauthorizedError,
     Updated,
     WatchScope,
 )
@@ -102,7 +103,6 @@ class ClusterInformers:
         self._log = log
         self._resources = tuple(watched_resources() if resources is None else resources)
         self._stale = dict.fromkeys(self._resources, "not listed yet")
-        self._listing = set(self._resources)
         self._unreadable: dict[str, str] = {}
         self._buffers: dict[ApiResource, dict[str, Any]] = {each: {} for each in self._resources}
         self._documents: dict[str, dict[tuple[ApiResource, str], bytes]] = {}
@@ -234,19 +234,15 @@ class ClusterInformers:
     def _track(self, resource: ApiResource, event: InformerEvent[Any]) -> None:
         match event:
             case Interrupted(fault=NotServedError()) if not resource.is_essential:
-                # The informer tries one API version after the other.
-                if event.failures >= len(resource.versions):
-                    self._stale.pop(resource, None)
-            case Interrupted(fault=error):
-                if self._stale.get(resource) != str(error):
-                    self._log("interrupted", level="error", kind=resource.name, message=str(error))
-                self._stale[resource] = str(error)
-                if isinstance(error, GoneError):
-                    self._listing.add(resource)
-            case Synced():
-                self._listing.discard(resource)
                 self._stale.pop(resource, None)
-            case Resumed() if resource not in self._listing:
+            case Interrupted(fault=error):
+                why = str(error)
+                if isinstance(error, ForbiddenError) and not isinstance(error, UnauthorizedError):
+                    why += f" Grant list and watch on {resource.name} to continue."
+                if self._stale.get(resource) != why:
+                    self._log("interrupted", level="error", kind=resource.name, message=why)
+                self._stale[resource] = why
+            case Synced() | Resumed():
                 self._stale.pop(resource, None)
             case _:
                 pass

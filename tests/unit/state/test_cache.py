@@ -8,6 +8,7 @@ import pytest
 from springtide.edge.cluster import (
     PODS,
     ClusterUnreachableError,
+    ForbiddenError,
     GoneError,
     Interrupted,
     NotServedError,
@@ -152,7 +153,10 @@ def test_a_watch_is_stale_until_it_has_caught_up_and_unserved_kinds_are_empty():
             (Interrupted(ClusterUnreachableError("refused"), 1), "pods: refused"),
             (Resumed(), ""),
             (Interrupted(GoneError("too old"), 1), "pods: too old"),
-            (Resumed(), "pods: too old"),
+            (
+                Interrupted(ForbiddenError("Denied."), 2),
+                "pods: Denied. Grant list and watch on pods to continue.",
+            ),
             (Synced("2"), ""),
         ]:
             await handlers[PODS](event)

@@ -63,7 +63,7 @@ class Interrupted(msgspec.Struct, frozen=True):
 
 
 class Resumed(msgspec.Struct, frozen=True):
-    """The connection has recovered; missed events follow."""
+    """A relist has completed, or the watch has reconnected and its missed events follow."""
 
 
 InformerEvent: TypeAlias = (

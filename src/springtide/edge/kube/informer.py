@@ -3,10 +3,11 @@
 Each watch resumes from the last resource version. An expired version or repeated watch failures
 cause a relist. Changes are delivered in order, once each, with backpressure. Objects that cannot be
 decoded are reported and skipped. Retries use exponential backoff with jitter.
+`NotServedError` means that the kind is not installed, and `ForbiddenError` that it may be.
 """
 
 import asyncio
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Final, Generic, Never, TypeVar
 
 import msgspec
@@ -26,14 +27,17 @@ from springtide.edge.cluster.errors import (
     ApiServerError,
     ClusterError,
     ConnectionLostError,
+    ForbiddenError,
     GoneError,
     MalformedApiResponseError,
     NotServedError,
     ThrottledError,
+    UnauthorizedError,
     WatchStalledError,
 )
 from springtide.edge.cluster.kinds import TypedResource, WatchScope
 from springtide.edge.cluster.port import EventHandler
+from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.pagination import PAGE_OBJECTS, RESTARTS_MAX, ListPage, iter_pages
 from springtide.edge.kube.retry import ApiBackoff, Sleep
 from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiTransport, Query
@@ -103,12 +107,8 @@ class Informer(Generic[T]):
         while True:
             try:
                 if not self._position:
-                    await self._list_whole()
+                    await self._list_served()
                 await self._watch()
-            except NotServedError as error:
-                self._position = ""
-                self._api_version = (self._api_version + 1) % len(self._kind.resource.versions)
-                await self._failed(error)
             except ClusterError as error:
                 if self._is_to_be_listed(error):
                     self._position = ""
@@ -120,7 +120,25 @@ class Informer(Generic[T]):
             isinstance(error, ApiServerError | WatchStalledError)
             and self._failures >= WATCH_FAILURES_MAX
         )
-        return is_hopeless or isinstance(error, GoneError | MalformedApiResponseError)
+        return is_hopeless or isinstance(
+            error, GoneError | MalformedApiResponseError | NotServedError
+        )
+
+    async def _list_served(self) -> None:
+        """List the kind in its first served version."""
+        resource = self._kind.resource
+        try:
+            for index in range(len(resource.versions)):
+                self._api_version = index
+                with suppress(NotServedError):
+                    return await self._list_whole()
+        except UnauthorizedError:
+            raise
+        except ForbiddenError:
+            # Authorization precedes routing, so a kind that is not installed is forbidden too.
+            if await ApiDiscovery(self._get, self._waiting.patience).versions(resource):
+                raise
+        raise NotServedError(f"The API server does not serve {self._path}.")
 
     async def _list_whole(self) -> None:
         for _ in range(1 + RESTARTS_MAX):
@@ -143,11 +161,11 @@ class Informer(Generic[T]):
         async with aclosing(listing):
             async for page, _ in listing:
                 version = page.version
-                await self._resumed()
                 await self._take_page(page, listed)
         for key in self._known.beyond(listed):
             await self._gone(key)
         self._position = version
+        await self._resumed()
         await self._deliver(Synced(version))
 
     async def _take_page(self, page: ListPage, listed: set[str]) -> None:

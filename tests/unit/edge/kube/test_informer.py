@@ -482,8 +482,7 @@ def test_the_next_version_is_tried_where_one_is_not_served() -> None:
     async def play() -> None:
         told = await pods.until(Synced)
 
-        assert isinstance(told[0], Interrupted)
-        assert isinstance(told[0].fault, NotServedError)
+        assert told == [Synced("100")]
         assert [each.path for each in pods.lists] == ["/api/v2/pods", PATH]
 
     played(pods, play, kind=TypedResource(resource, name_of))
@@ -592,3 +591,48 @@ def test_what_no_version_is_served_of_is_asked_for_again() -> None:
         assert [type(each) for each in told] == [Interrupted, Resumed, Synced]
 
     played(leases, play, kind=TypedResource(LEASES, name_of))
+
+
+@pytest.mark.parametrize(
+    ("group", "plural", "expected"),
+    [
+        ("example.io", "queues", ForbiddenError),
+        ("example.io", "others", NotServedError),
+        ("other.io", "queues", NotServedError),
+        (None, None, ForbiddenError),
+    ],
+)
+def test_discovery_separates_forbidden_kinds_from_uninstalled_ones(group, plural, expected):
+    queues = Followed()
+    resource = ApiResource(kind="Queue", plural="queues", group="example.io", is_optional=True)
+    denied = status(ApiStatusError(403, "Forbidden", "denied"))
+    groups = {"groups": [{"name": group, "versions": [{"version": "v1"}]}]}
+    resources = {"resources": [{"name": plural}]}
+    queues.api.scripted += [
+        (resource.path("v1"), denied),
+        ("/apis/example.io/v1", ApiReply(body=msgspec.json.encode(resources))),
+        ("/apis", ApiReply(body=msgspec.json.encode(groups)) if group else denied),
+    ]
+
+    async def play():
+        assert type((await queues.next()).fault) is expected
+
+    played(queues, play, kind=TypedResource(resource, name_of))
+
+
+def test_a_relist_is_interrupted_until_its_last_page():
+    pods = Followed()
+
+    async def play():
+        await pods.until(Synced)
+        await pods.api.until_watched()
+        pods.fail(*[status(ApiStatusError(500, "InternalError", "down"))] * WATCH_FAILURES_MAX)
+        pods.api.order("cut")
+        await pods.until(Interrupted)
+        pods.put("a", "b", "c")
+
+        events = [type(each) for each in await pods.until(Synced)]
+
+        assert events[-6:] == [Interrupted, Added, Added, Added, Resumed, Synced]
+
+    played(pods, play)
