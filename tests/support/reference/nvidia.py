@@ -55,7 +55,7 @@ def container(
     ask: NvidiaPodRequest, request: GpuRequest, trial: list[Card], before: list[Picks]
 ) -> str | Picks:
     """Allocate and charge one container, or return the rejection reason."""
-    ordered = sorted_cards(ask, request, trial)
+    ordered = trial[:] = sorted_cards(ask, request, trial)
     candidates = [card for card in ordered if "nvidia" in card["device"].type.lower()]
     has_mig = any(card["device"].mode == "mig" for card in candidates)
     by_instance = has_mig and (ask.vgpu_mode is None or "mig" in ask.vgpu_mode)

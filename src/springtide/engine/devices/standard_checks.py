@@ -28,13 +28,11 @@ from springtide.model.device import DeviceGrant, DeviceView
 class StandardTrial(DeviceTrial):
     """A trial with the grants of the `earlier` containers, and the devices `accepted` so far."""
 
-    __slots__ = ("accepted", "earlier", "listed", "uses")
+    __slots__ = ("accepted", "earlier", "uses")
 
     def __init__(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> None:
         super().__init__(view, ranks)
         self.uses = view.uses
-        self.listed: list[int] | None = None
-        """The positions as last sorted, least preferred first. HAMi breaks later ties by this."""
         self.earlier: list[Grants] = []
         self.accepted: list[int] = []
 

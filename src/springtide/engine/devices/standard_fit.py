@@ -168,9 +168,7 @@ class StandardFit:
             partial(_added, requests),
             weights=pod.weights,
             numa_bind=pod.numa_bind,
-            among=trial.listed,
         )
-        trial.listed = order[::-1]
         charged = charged_positions(trial.inventory)
         grants: list[DeviceGrant] = []
         for request in requests:

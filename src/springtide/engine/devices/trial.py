@@ -33,12 +33,14 @@ class DeviceTrial:
     """One node's devices and usage, including the pod's earlier containers."""
 
     __slots__ = (
-        "_alike", "cores", "devices", "inventory", "memory_mib", "opaque", "ranks", "slots",
+        "_alike", "cores", "devices", "inventory", "listed", "memory_mib", "opaque", "ranks", "slots",
     )  # fmt: skip
 
     def __init__(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> None:
         uses = view.uses
         self.ranks = ranks
+        self.listed: list[int] | None = None
+        """The positions as last sorted, least preferred first. HAMi breaks later ties by this."""
         self.inventory = view.inventory
         self.devices = view.inventory.devices
         # Many nodes share these objects, so they are more likely to be in the CPU cache.
@@ -67,13 +69,14 @@ class DeviceTrial:
     ) -> list[int]:
         """Return device positions, optionally limited to `among`, in the order to try.
 
-        `added` returns the usage to add to a device for scoring, if any.
+        `added` returns the usage to add to a device for scoring, if any. The next call starts
+        from this result, so only a pod's last container may leave out usable devices.
         """
         if self.ranks:
             keys = ranked_keys(numa_bind=numa_bind)
         else:
             keys = sort_keys(policy, numa_bind=numa_bind)
-        positions = range(len(self.devices)) if among is None else among
+        positions = (self.listed or range(len(self.devices))) if among is None else among
         devices = [self._alike[position] for position in positions]
         loads = self._loads(positions, devices)
         if added is not None:
@@ -85,9 +88,8 @@ class DeviceTrial:
             index=[device.index for device in devices],
             rank=[self.ranks[position] for position in positions] if self.ranks else (),
         )
-        order = [positions[index] for index in sort_positions(sort_values, keys)]
-        order.reverse()
-        return order
+        self.listed = [positions[index] for index in sort_positions(sort_values, keys)]
+        return self.listed[::-1]
 
     def serving(self, ceilings: Sequence[UsageCeiling | None]) -> list[int]:
         """Return the positions of the devices whose use is below their ceilings."""

@@ -104,7 +104,7 @@ class CardTrial(DeviceTrial):
             partial(_added, request) if self.eligible.has_bare else None,
             weights=ask.weights,
             numa_bind=ask.numa_bind,
-            among=self.eligible.in_order if among is None else among,
+            among=(self.listed or self.eligible.in_order) if among is None else among,
         )
 
     def occupy(self, position: int, placement: MigPlacement) -> None:

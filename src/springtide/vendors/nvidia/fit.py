@@ -102,7 +102,10 @@ def _pick_fast(
     feasible = trial.serving(ceilings(ask, request, trial.kind))
     if len(feasible) < request.count:
         return None
-    if len(feasible) > 1:
+    if len(ask.requests) - ask.requests.count(None) > 1:
+        # The order of all cards breaks the next container's ties.
+        feasible = [each for each in trial.tries(ask, request) if each in feasible]
+    elif len(feasible) > 1:
         feasible = trial.tries(ask, request, among=feasible)
     return feasible[: request.count]
 

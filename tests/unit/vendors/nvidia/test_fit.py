@@ -331,3 +331,13 @@ def test_a_placement_knows_its_init_containers() -> None:
 
     assert isinstance(answer, Allocation)
     assert (answer.family, answer.init_count, len(answer.containers)) == ("NVIDIA", 1, 2)
+
+
+@pytest.mark.parametrize("annotations", [{}, {NUMA_BIND: "true"}])
+def test_the_previous_containers_card_order_breaks_ties(annotations):
+    idle, busy = cards("idle", "busy")
+    both = [container(name, gpu=1, mem=1000) for name in ("first", "second")]
+
+    placed = place(pod(*both, annotations=annotations), view(idle, (busy, used(1, 1000))))
+
+    assert placed == [["idle"], ["idle"]]
