@@ -30,7 +30,13 @@ from springtide.model.rejection import Rejection
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.pods import to_pod
 from tools.replay.hami_comparison import Comparison
-from tools.replay.hami_defects import allowing_defects, hardware_difference, request_difference
+from tools.replay.hami_defects import (
+    FILTER_STEPS,
+    HardwareDifferences,
+    allowing_defects,
+    outcomes_of,
+    request_difference,
+)
 from tools.replay.hami_families import Json, has_random_groups, recorded_families
 from tools.replay.hami_format import allocations_of, is_allocation, schema_pod
 from tools.replay.hami_nodes import Nodes
@@ -112,8 +118,8 @@ class PlacementReplay:
             self.kinds,
             self.state,
             report=report,
+            hardware=HardwareDifferences(scenario, {}, None),
         )
-        self.compare.excuse = self._hardware = hardware_difference(scenario)
         self._is_by_chance = has_random_groups(scenario)
         self.nodes = Nodes(
             self.kinds, self.state, flags=flags, report=report, expect=self.compare.expect
@@ -136,7 +142,7 @@ class PlacementReplay:
     def performed(self, step: Json) -> list[str]:
         """Run a step and return its differences. A skipped step adopts HAMi's result."""
         before = self.report.skipped.copy()
-        self.compare.excuse = self._request_difference(step) or self._hardware
+        self._select_rules(step)
         self.compare.found = []
         try:
             found = self._perform(step)
@@ -152,15 +158,15 @@ class PlacementReplay:
         self.report.equal += not found and not rules
         return found
 
-    def _request_difference(self, step: Json) -> str:
-        if step["do"] not in {"schedule", "simulate", "retry"}:
-            return ""
-        pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._decoded(step["pod"])
-        if pod is None:
-            return ""
-        return (
-            "terminating" if pod.is_terminating else request_difference(pod, self.scenario["flags"])
-        )
+    def _select_rules(self, step: Json) -> None:
+        pod, self.compare.excuse = None, ""
+        if step["do"] in FILTER_STEPS:
+            pod = (
+                self.pods.get(step["pod"]) if step["do"] == "retry" else self._decoded(step["pod"])
+            )
+        if pod is not None:
+            self.compare.excuse = "terminating" if pod.is_terminating else request_difference(pod)
+        self.compare.hardware = HardwareDifferences(self.scenario, step, pod)
 
     def _perform(self, step: Json) -> list[str]:
         performers: dict[str, Callable[[Json, Json], None]] = {
@@ -178,7 +184,7 @@ class PlacementReplay:
             "setQuota": self._quota_step,
             "deleteQuota": self._quota_step,
         }
-        outcomes = [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
+        outcomes = outcomes_of(step)
         self.compare.is_any_order = len(outcomes) > 1 and self._is_by_chance
         answers: list[list[str]] = []
         for outcome in outcomes:

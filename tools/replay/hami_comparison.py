@@ -12,6 +12,7 @@ from springtide.model.device import Allocation
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
 from springtide.model.resources import Resources
+from tools.replay.hami_defects import HardwareDifferences
 from tools.replay.hami_families import Json, RecordedFamily
 from tools.replay.hami_format import (
     comparable,
@@ -33,6 +34,7 @@ class Comparison:
 
     `is_any_order`: device order was random.
     `excuse`: the known difference that covers the current step.
+    `hardware`: those that cover only some of its values.
     """
 
     def __init__(
@@ -41,6 +43,7 @@ class Comparison:
         state: State,
         *,
         report: ScenarioReport,
+        hardware: HardwareDifferences,
     ) -> None:
         self.found: list[str] = []
         self.is_any_order = False
@@ -48,13 +51,14 @@ class Comparison:
         self.kinds = kinds
         self.state = state
         self.excuse = ""
+        self.hardware = hardware
 
     def expect(self, what: str, recorded: object, ours: object) -> None:
         """Record a difference if the values are unequal."""
         if recorded == ours:
             return
-        if self.excuse:
-            raise KnownDifferenceError(self.excuse)
+        if rule := self.excuse or self.hardware.explain(what, recorded, ours):
+            raise KnownDifferenceError(rule)
         self.found.append(f"{what}: recorded {recorded!r}, ours {ours!r}")
 
     def admission(self, pod: Pod, spec: PodSpec, recorded: Json) -> None:

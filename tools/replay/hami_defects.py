@@ -1,7 +1,9 @@
-"""Recorded scenarios that depend on a HAMi defect which only strict mode reproduces."""
+"""Selects the recorded steps and values that a known HAMi defect can explain."""
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import takewhile
+from typing import Any
 
 from springtide.base.annotations import DEVICE_POLICY
 from springtide.base.quantity import parse
@@ -12,6 +14,8 @@ from tools.replay.hami_report import ScenarioReport
 
 _BOARD, _XPU_SHARES = 8, 4
 _NEURON = "aws.amazon.com/neuron"
+_NEURON_CORES = 2
+FILTER_STEPS = frozenset({"schedule", "retry", "simulate"})
 STABLE_MAX = 12
 """HAMi's sort is stable up to this many devices; ours always is."""
 
@@ -37,37 +41,134 @@ def allowing_defects(
     return strict
 
 
-def hardware_difference(scenario: Json) -> str:
-    """Return the known difference that applies to placements on the scenario's nodes, if any."""
-    nodes = scenario.get("registered", {}).get("devices", {}).values()
-    if any(len(node.get(word, ())) > _BOARD for node in nodes for word in ("kunlun", "XPU")):
-        return "Kunlunxin boards"
-    if any(each["count"] < _XPU_SHARES for node in nodes for each in node.get("XPU", ())):
-        return "vXPU slots"
-    changes = (key for step in scenario.get("steps", ()) for key in step.get("capacity", ()))
-    is_resized = any(key.startswith(_NEURON) for key in changes)
-    if is_resized or any(_neuron_cores(node) not in {None, 2} for node in scenario["nodes"]):
-        return "NeuronCores"
-    return "stable sort" if scenario["maxDevicesPerNode"] > STABLE_MAX else ""
+class HardwareDifferences:
+    """The known differences that depend on the devices of particular nodes, for one step.
+
+    A rule covers only the placement of a pod that requests those devices, and only on those nodes.
+    """
+
+    def __init__(self, scenario: Json, step: Json, pod: Pod | None) -> None:
+        self._scenario, self._step, self._pod = scenario, step, pod
+        containers = pod.spec.init_containers + pod.spec.containers if pod else ()
+        self._requests = [pair for each in containers for pair in each.limits + each.requests]
+
+    def explain(self, what: str, recorded: Any, ours: Any) -> str:
+        """Return the rule that explains two different values, or an empty string."""
+        if what.startswith(("registration of ", "devices of ")):
+            cores = self._neuron_cores()
+            is_neuron = "AWSNeuron" in f"{recorded}{ours}"
+            return (
+                "NeuronCores"
+                if is_neuron and len(set(cores.values())) + self._is_resized() > 1
+                else ""
+            )
+        if self._pod is None:
+            return ""
+        if what == "webhook":
+            # With one core per device, HAMi counts requests in another unit.
+            is_other_unit = self._requested(_NEURON) and 1 in self._neuron_cores().values()
+            return "NeuronCores" if is_other_unit else ""
+        for rule, nodes in self._affected_nodes(self._pod):
+            if self._is_confined(nodes & self._candidates(), what, recorded, ours):
+                return rule
+        return ""
+
+    def _is_confined(self, nodes: set[str], what: str, recorded: Any, ours: Any) -> bool:
+        """Return whether another placement on `nodes` alone can cause the difference."""
+        if what in {"scores", "failedNodes"}:
+            return {name for name, _ in recorded.items() ^ ours.items()} <= nodes
+        chosen = {each.get("node") for each in outcomes_of(self._step)} - {None}
+        is_allocation = what == "annotations" or what.endswith(("-allocated", "-to-allocate"))
+        if chosen and (is_allocation or (what, ours) == ("result", "refused")):
+            return bool(chosen & nodes)
+        if what == "result":
+            return bool(nodes) and {recorded, ours} == {"placed", "refused"}
+        return bool(nodes) and what in {"node", "nodes", "events"}
+
+    def _affected_nodes(self, pod: Pod) -> Iterator[tuple[str, set[str]]]:
+        if self._requested("kunlunxin.com/"):
+            devices = self._kunlunxin_devices()
+            templates = self._candidates() if self._step["do"] == "simulate" else set()
+            wide = {name for name, _, each in devices if len(each) > _BOARD}
+            yield "Kunlunxin boards", wide and wide | templates
+            yield (
+                "vXPU slots",
+                {
+                    name
+                    for name, word, each in devices
+                    if word == "XPU" and any(device["count"] < _XPU_SHARES for device in each)
+                },
+            )
+        if amounts := self._requested(_NEURON):
+            cores = self._neuron_cores()
+            default = self._scenario["flags"].get("gpuSchedulerPolicy")
+            is_mutex = pod.annotations.get(DEVICE_POLICY, default) == "mutex"
+            has_ids = any("neuron-uuid" in key for key in pod.annotations)
+            if max(amounts) > 1 and (is_mutex or has_ids):
+                yield "Neuron runs", set(cores)
+            # HAMi applies one node's number of cores to all of them.
+            if self._is_resized() or set(cores.values()) != {_NEURON_CORES}:
+                yield "NeuronCores", set(cores)
+        if self._scenario["maxDevicesPerNode"] > STABLE_MAX:
+            yield "stable sort", self._candidates()
+
+    def _requested(self, prefix: str) -> list[int]:
+        return [amount.value() for name, amount in self._requests if name.startswith(prefix)]
+
+    def _candidates(self) -> set[str]:
+        nodes = self._step.get("nodes") or ()
+        return {each if isinstance(each, str) else each["metadata"]["name"] for each in nodes}
+
+    def _steps_so_far(self) -> list[Json]:
+        if not self._step:
+            return []
+        return [
+            *takewhile(lambda each: each is not self._step, self._scenario["steps"]),
+            self._step,
+        ]
+
+    def _kunlunxin_devices(self) -> list[tuple[str, str, list[Json]]]:
+        later = (each for step in self._steps_so_far() for each in outcomes_of(step))
+        return [
+            (name, word, node.get(word, []))
+            for outcome in (self._scenario["registered"], *later)
+            for name, node in outcome.get("devices", {}).items()
+            for word in ("kunlun", "XPU")
+        ]
+
+    def _is_resized(self) -> bool:
+        changes = (key for step in self._steps_so_far() for key in step.get("capacity", ()))
+        return any(key.startswith(_NEURON) for key in changes)
+
+    def _neuron_cores(self) -> dict[str, int]:
+        """Return the cores per device of each Neuron node and template."""
+        added = [step["node"] for step in self._steps_so_far() if step["do"] == "addNode"]
+        templates = [each for each in self._step.get("nodes") or () if not isinstance(each, str)]
+        return {
+            node["metadata"]["name"]: cores
+            for node in (*self._scenario["nodes"], *added, *templates)
+            if (cores := _cores_per_device(node)) is not None
+        }
 
 
-def request_difference(pod: Pod, flags: Json) -> str:
-    """Return the known difference that applies to this pod's requests, if any."""
-    policy = pod.annotations.get(DEVICE_POLICY, flags.get("gpuSchedulerPolicy"))
-    is_reordered = policy == "mutex" or any("neuron-uuid" in key for key in pod.annotations)
+def outcomes_of(step: Json) -> list[Json]:
+    """Return the outcomes that HAMi produced for a step in repeated runs."""
+    return [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
+
+
+def request_difference(pod: Pod) -> str:
+    """Return the known difference that applies to this pod's quantities, if any."""
     for container in pod.spec.init_containers + pod.spec.containers:
         for name, amount in container.limits:
             if name == "metax-tech.com/vmemory" and amount.as_int64() is None:
                 return "spelling"
             if name == "kunlunxin.com/vxpu-memory" and amount.value() > INT32_MAX:
                 return "senseless quantity"
-            if name.startswith(_NEURON) and amount.value() > 1 and is_reordered:
-                return "Neuron runs"
     return ""
 
 
-def _neuron_cores(node: Json) -> int | None:
-    capacity = node["status"].get("capacity", {})
+def _cores_per_device(node: Json) -> int | None:
+    capacity = node.get("status", {}).get("capacity", {})
     devices, cores = (parse(capacity.get(_NEURON + each, "0")).value() for each in ("", "core"))
     return cores // devices if devices else None
 

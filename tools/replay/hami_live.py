@@ -48,7 +48,13 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pods import to_pod
-from tools.replay.hami_defects import allowing_defects, hardware_difference, request_difference
+from tools.replay.hami_defects import (
+    FILTER_STEPS,
+    HardwareDifferences,
+    allowing_defects,
+    outcomes_of,
+    request_difference,
+)
 from tools.replay.hami_families import Json, has_random_groups, recorded_families
 from tools.replay.hami_format import (
     comparable,
@@ -180,15 +186,18 @@ class SchedulerReplay:
         self.events.clear()
         self.has_cordoned |= any(kind.at_once in step.get("annotations", {}) for kind in self.kinds)
         self.written = {}
-        outcomes = [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
+        outcomes = outcomes_of(step)
         self.is_any_order = has_random_groups(self.scenario) and len(outcomes) > 1
         if any(each["result"] == "panic" for each in outcomes):
             raise KnownDifferenceError("crash")
         try:
             done = self._done(step)
-        except _MismatchError:
-            if hardware_difference(self.scenario) == "NeuronCores":
-                raise KnownDifferenceError("NeuronCores") from None
+        except _MismatchError as error:
+            hardware = HardwareDifferences(self.scenario, step, self._filtered_pod(step))
+            if str(error).startswith("webhook") and (
+                rule := hardware.explain("webhook", None, None)
+            ):
+                raise KnownDifferenceError(rule) from None
             raise
         answers = [self._compared(step, done, each) for each in outcomes]
         differences = min(answers, key=len)
@@ -556,9 +565,24 @@ class SchedulerReplay:
 
     def _excuse(self, step: Json, done: Any, outcome: Json) -> None:
         """Raise the known difference that applies to the step, if any."""
-        rule = hardware_difference(self.scenario) or self._rule(step, done, outcome)
+        rule = self._hardware_rule(step, done, outcome) or self._rule(step, done, outcome)
         if rule:
             raise KnownDifferenceError(rule)
+
+    def _hardware_rule(self, step: Json, done: Any, outcome: Json) -> str:
+        """Explain the first difference; the later ones follow from it."""
+        if step["do"] in FILTER_STEPS:
+            pairs = self._of_filter(done, outcome)
+        else:
+            pairs = self._of_devices(outcome["devices"]) if "devices" in outcome else []
+        pairs += self._of_state(outcome) if "usage" in outcome else []
+        first = next((each for each in pairs if each[1] != each[2]), ("events", None, None))
+        return HardwareDifferences(self.scenario, step, self._filtered_pod(step)).explain(*first)
+
+    def _filtered_pod(self, step: Json) -> Pod | None:
+        if step["do"] == "schedule":
+            return to_pod(schema_pod(step["pod"]), self.parts)
+        return self.pods.get(step["pod"]) if step["do"] == "retry" else None
 
     def _rule(self, step: Json, done: Any, outcome: Json) -> str:
         texts = " ".join(done.refusals.values()) if isinstance(done, FilterDecision) else ""
@@ -582,19 +606,15 @@ class SchedulerReplay:
         )
 
     def _request_rule(self, step: Json, done: Any, outcome: Json) -> str:
-        if not isinstance(done, FilterDecision):
+        pod = self._filtered_pod(step)
+        if pod is None or not isinstance(done, FilterDecision):
             return ""
-        pod = (
-            self.pods[step["pod"]]
-            if step["do"] == "retry"
-            else to_pod(schema_pod(step["pod"]), self.parts)
-        )
         if (
             _result(done) == outcome["result"] == "refused"
             and len(self.live.class_of(pod).asks) > 1
         ):
             return "several families in a pod"
-        return request_difference(pod, self.scenario["flags"])
+        return request_difference(pod)
 
     def _node_rule(self, done: Any, outcome: Json) -> str:
         """Return the known difference that the devices of the candidate nodes explain."""
