@@ -15,8 +15,10 @@ from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.headroom.result import ClassHeadroom
+from springtide.model.columns import Int64
 from springtide.model.gang import HELD_REASONS
 from springtide.model.gang_job import DEFAULT_QUEUE, Assignment, Job, Waiting, WaitReason
+from springtide.model.npu import free_mask
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
@@ -24,6 +26,7 @@ from springtide.policies.gang.ordinary import OrdinaryPolicy
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_jobs import accelerator_request
 from springtide.state.report import GangPlaces
 from springtide.wire.ascend.keys import is_health_config_map, names_policy
 from springtide.wire.documents import DecodedInput
@@ -35,6 +38,7 @@ class PolicyJobs:
     """The `jobs` to which a policy applies, and a `session` in which to try them."""
 
     def __init__(self, found: DecodedInput, state: ClusterState) -> None:
+        self._snapshot = state.picture
         gang_input = build_gang_input(found, state)
         self.session = Session(
             gang_input,
@@ -85,17 +89,45 @@ class PolicyJobs:
         result = allocate_job(self.session, replace(job, minimum=0, role_minimums=()))
         return () if isinstance(result, Waiting) else result
 
+    @cached_property
+    def unhealthy_chips(self) -> dict[str, Int64]:
+        """Count, by resource and row, the unhealthy chips that Kubernetes considers free."""
+        ledger, grants = self._snapshot.ledger, self.session.input.grants
+        found: dict[str, Int64] = {}
+        for row, node in enumerate(ledger.nodes):
+            npu = self.session.input.npu_nodes.get(node.name)
+            is_shared = bool(ledger.inventories_at(row))  # HAMi reports the health of its devices.
+            if npu is None or is_shared or not (npu.is_unhealthy or npu.unhealthy):
+                continue
+            pods = self._snapshot.evictable.residents.on(row)
+            held = [grants[pod.uid] for pod in pods if pod.uid in grants]
+            healthy = 0 if npu.is_unhealthy else ~npu.unhealthy
+            usable = npu.chips & ~free_mask(replace(npu, unavailable=healthy), held)
+            # The kubelet may have subtracted them from `allocatable` already.
+            cell = ledger.resources.index(npu.resource), row
+            remaining = max(usable.bit_count(), ledger.resources.used[cell])
+            counts = found.setdefault(npu.resource, np.zeros(len(ledger.nodes), np.int64))
+            counts[row] = max(ledger.resources.allocatable[cell] - remaining, 0)
+        return found
+
     def limit_headroom(self, pod: Pod, headroom: ClassHeadroom) -> ClassHeadroom:
-        """Return a pod's headroom, reduced to what its policy's chip rule allows."""
+        """Return a pod's headroom, reduced to what chip health and its policy allow."""
+        counts, resources = headroom.counts.copy(), self._snapshot.ledger.resources
+        resource, requested = accelerator_request(pod.spec)
+        if requested and (unhealthy := self.unhealthy_chips.get(resource)) is not None:
+            index, rows = resources.index(resource), np.flatnonzero(unhealthy)
+            free = resources.allocatable[index, rows] - resources.used[index, rows]
+            counts[rows] = np.minimum(counts[rows], (free - unhealthy[rows]) // requested)
         job, task = self._tasks.get(pod.uid, (None, None))
-        if not (job and task and task.count and job.is_npu) or validate_job(self.session, job):
-            return headroom
-        candidates = self.session.evaluate(job, replace(task, pod=pod))
-        counts = headroom.counts * np.isfinite(candidates.scores())
-        if candidates.chips is not None:
-            for row in np.flatnonzero(counts).tolist():
-                counts[row] = candidates.chips.capacity(row, counts.item(row))
+        if job and task and task.count and job.is_npu and not validate_job(self.session, job):
+            candidates = self.session.evaluate(job, replace(task, pod=pod))
+            counts *= np.isfinite(candidates.scores())
+            if candidates.chips is not None:
+                for row in np.flatnonzero(counts).tolist():
+                    counts[row] = candidates.chips.capacity(row, counts.item(row))
         is_reduced = counts < headroom.counts
+        if not is_reduced.any():
+            return headroom
         rejections = [(each, rows[~is_reduced[rows]]) for each, rows in headroom.refusals]
         rejections.append((_NO_CHIPS, np.flatnonzero(is_reduced)))
         return replace(headroom, counts=counts, refusals=rejections)

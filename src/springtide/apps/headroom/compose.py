@@ -1,6 +1,6 @@
 """Builds the headroom report from the engine's results."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 import numpy as np
@@ -13,6 +13,7 @@ from springtide.apps.headroom.pools import PoolAssignment
 from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.report import AskReport, HeadroomReport, PoolReport, PoolRoom
 from springtide.engine.headroom import ClassHeadroom
+from springtide.model.columns import Int64
 from springtide.model.ledger import Ledger
 from springtide.model.problem import InputProblem
 from springtide.state.report import GangPlaces, InputReport, problem_reports
@@ -32,12 +33,13 @@ def compose(
     *,
     left_out: int,
     gangs: Iterable[GangPlaces],
+    unhealthy: Mapping[str, Int64],
     read: InputReport,
     problems: Iterable[InputProblem],
 ) -> HeadroomReport:
     """Build the report. `left_out` counts the pod shapes that were not evaluated."""
     asks = tuple(_query_report(each, ledger, pools) for each in answers)
-    found = occupancy(ledger, pools)
+    found = occupancy(ledger, pools, unhealthy)
     return HeadroomReport(
         summary=summary(asks, found),
         pools_by=pools.by,

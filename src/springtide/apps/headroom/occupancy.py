@@ -1,6 +1,6 @@
 """Device usage per pool and type: totals and a histogram of free memory."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 import numpy as np
@@ -18,8 +18,10 @@ QUARTERS: Final = 4
 BINS: Final = QUARTERS + 2
 
 
-def occupancy(ledger: Ledger, pools: PoolAssignment) -> tuple[PoolReport, ...]:
-    """Return every pool with its devices."""
+def occupancy(
+    ledger: Ledger, pools: PoolAssignment, unhealthy: Mapping[str, Int64]
+) -> tuple[PoolReport, ...]:
+    """Return every pool with its devices. `unhealthy` counts plain ones by resource and row."""
     plain = allocatable_units(ledger)
     return tuple(
         PoolReport(
@@ -27,7 +29,7 @@ def occupancy(ledger: Ledger, pools: PoolAssignment) -> tuple[PoolReport, ...]:
             nodes=int((pools.of_row == index).sum()),
             devices=(
                 *_devices(ledger, pools, index),
-                *_plain(ledger, plain, pools.of_row == index),
+                *_plain(ledger, plain, pools.of_row == index, unhealthy),
             ),
         )
         for index, name in enumerate(pools.names)
@@ -45,14 +47,21 @@ def _devices(ledger: Ledger, pools: PoolAssignment, pool: int) -> Iterator[Devic
                 yield _type(columns, name, rows, cells)
 
 
-def _plain(ledger: Ledger, plain: UnitsByRow, in_pool: Bool) -> Iterator[DevicesReport]:
+def _plain(
+    ledger: Ledger, plain: UnitsByRow, in_pool: Bool, unhealthy: Mapping[str, Int64]
+) -> Iterator[DevicesReport]:
     for accelerator, by_row in plain.items():
         rows = [row for row in by_row if in_pool[row]]
         if rows:
-            yield _plain_type(ledger, accelerator, rows)
+            counts = unhealthy.get(accelerator.resource)
+            yield _plain_type(
+                ledger, accelerator, rows, 0 if counts is None else int(counts[rows].sum())
+            )
 
 
-def _plain_type(ledger: Ledger, accelerator: PlainAccelerator, rows: list[int]) -> DevicesReport:
+def _plain_type(
+    ledger: Ledger, accelerator: PlainAccelerator, rows: list[int], unhealthy: int
+) -> DevicesReport:
     """Assume that replicas in use are spread evenly over a node's devices; the API does not say."""
     resources, replicas = ledger.resources, accelerator.replicas
     index = resources.index(accelerator.resource)
@@ -63,12 +72,13 @@ def _plain_type(ledger: Ledger, accelerator: PlainAccelerator, rows: list[int]) 
     histogram = np.zeros(BINS, np.int64)
     np.add.at(histogram, _bins(replicas, on_each), devices - with_one_more)
     np.add.at(histogram, _bins(replicas, on_each + 1), with_one_more)
+    histogram[-1] -= unhealthy
     return DevicesReport(
         family=accelerator.family,
         type=accelerator.type,
         devices=int(devices.sum()),
         unused=int(histogram[-1]),
-        unhealthy=0,
+        unhealthy=unhealthy,
         memory_mib=accelerator.memory_mib * int(devices.sum()),
         memory_used_mib=accelerator.memory_mib * int(used.sum()) // replicas,
         cores=0,

@@ -80,6 +80,7 @@ def run(
         assign_pools(snapshot.ledger, found.groups, by=request.by),
         left_out=selected.left_out,
         gangs=gangs,
+        unhealthy=jobs.unhealthy_chips if jobs else {},
         read=input_report(found, notes),
         problems=(
             *state.problems,

@@ -137,3 +137,22 @@ def test_simulate_explains_unusable_input(gang, arguments, code, message):
 
     assert result == code
     assert message in err
+
+
+@pytest.mark.parametrize("allocatable", [16, 15])
+def test_headroom_subtracts_an_unhealthy_chip_once(capsys, tmp_path, allocatable):
+    text = (EXAMPLES / "super-pod" / "cluster.yaml").read_text()
+    path = tmp_path / "cluster.yaml"
+    path.write_text(
+        text.replace(
+            "allocatable: *a3-size",
+            f"allocatable: {{pods: 110, huawei.com/Ascend910: {allocatable}}}",
+        )
+    )
+
+    run(["headroom", str(path), "-o", "json"])
+
+    report = json.loads(capsys.readouterr().out)
+    (devices,) = report["pools"][0]["devices"]
+    assert devices["unused"] == report["asks"][0]["more"] == 11 * allocatable + 15
+    assert devices["unhealthy"] == allocatable - 15
