@@ -1,23 +1,10 @@
 """`springtide autoscaler status`: reads the status ConfigMap and prints it."""
 
-import asyncio
-from collections.abc import Sequence
-from contextlib import suppress
-from datetime import datetime
 from typing import Final
 
-from springtide.cli.exit_codes import DENIED, INCOMPLETE, UNREACHABLE, USAGE, CommandError
+from springtide.cli import status_reader
 from springtide.cli.output import formats, layout
 from springtide.cli.output.terminal import standard_output
-from springtide.edge import kube
-from springtide.edge.cluster import (
-    CONFIG_MAP,
-    ClusterError,
-    ForbiddenError,
-    KubeconfigError,
-    NotFoundError,
-)
-from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.wire.autoscaler_status import (
     KEY,
     AutoscalerStatus,
@@ -27,7 +14,6 @@ from springtide.wire.autoscaler_status import (
 )
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 
-STALE_S: Final = 300.0
 _HEADERS: Final = ("GROUP", "MIN", "MAX", "TARGET", "READY", "UPCOMING", "UNNEEDED", "SCALE-UP")
 
 
@@ -35,42 +21,17 @@ def show_status(
     *, kubeconfig: str, context: str, namespace: str, status_config_map_name: str, output: str
 ) -> bool:
     """Print the status, and return whether the autoscaler is working."""
-    access = kube.ConnectionOptions(kubeconfig=kubeconfig, context=context, timeout_s=30.0)
     names = (status_config_map_name,) if status_config_map_name else STATUS_CONFIG_MAPS
-    try:
-        status = asyncio.run(_read(access, namespace, names))
-    except ClusterError as error:
-        code = DENIED if isinstance(error, ForbiddenError) else UNREACHABLE
-        raise CommandError(
-            str(error), USAGE if isinstance(error, KubeconfigError) else code
-        ) from error
-    is_stale = True
-    with suppress(ValueError):
-        probed = datetime.fromisoformat(status.cluster_wide.health.last_probe_time or "")
-        is_stale = MachineWallClock().unix_s() - probed.timestamp() > STALE_S
+    remedy = "Start the autoscaler without --dry-run, or pass its --namespace and --status-config-map-name."
+    found = status_reader.read_config_map(kubeconfig, context, namespace, names, remedy=remedy)
+    status = decode_status(found.data.get(KEY, ""), f"ConfigMap {namespace}/{found.name}")
+    is_stale = status_reader.is_stale(status.cluster_wide.health.last_probe_time or "")
     terminal = standard_output()
     if output == "table":
         terminal.write(_render(status, terminal.width, is_stale=is_stale))
     else:
         terminal.write((formats.as_json if output == "json" else formats.as_yaml)(status))
     return not is_stale and not status.message
-
-
-async def _read(
-    access: kube.ConnectionOptions, namespace: str, names: Sequence[str]
-) -> AutoscalerStatus:
-    async with await kube.connect(access) as connection:
-        timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
-        cluster = kube.KubeCluster(connection, waiting=timing)
-        for name in names:
-            with suppress(NotFoundError):
-                found = await cluster.read(CONFIG_MAP, name, namespace=namespace)
-                return decode_status(found.data.get(KEY, ""), f"ConfigMap {namespace}/{name}")
-    raise CommandError(
-        f"Namespace {namespace} has no ConfigMap {' or '.join(names)}. Start the autoscaler "
-        "without --dry-run, or pass its --namespace and --status-config-map-name.",
-        INCOMPLETE,
-    )
 
 
 def _render(status: AutoscalerStatus, width: int | None, *, is_stale: bool) -> str:
