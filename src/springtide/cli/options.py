@@ -300,6 +300,14 @@ def _unknown(word: str, known: Sequence[str]) -> str:
     return f"{word!r} is not one of {', '.join(known)}.{did_you_mean(word, known)}"
 
 
+output_option: Final = click.option(
+    "-o",
+    "--output",
+    type=SuggestingChoice(("table", "json", "yaml")),
+    default="table",
+    show_default=True,
+    help="Output format.",
+)
 filename_option: Final = click.option(
     "-f",
     "--filename",

@@ -23,7 +23,7 @@ def verdict(ask: AscendPodRequest, view: DeviceView) -> str | list[Picks]:
         ends = index < ask.init_count and index not in ask.sidecars
         trial = deepcopy(running) if ends else running
         picks: Picks = []
-        ordered = trial[:] = sorted_cards(ask, wanted or (), trial)
+        ordered = trial[:] = sorted_cards(ask, wanted, trial) if wanted else trial
         for request in wanted or ():
             answer = fit(ask, request, ordered)
             if isinstance(answer, str):

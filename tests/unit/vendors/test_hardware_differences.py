@@ -28,7 +28,7 @@ def test_the_rules_skip_a_fixed_number_of_steps():
 def test_wrong_usage_is_reported_on_affected_hardware(replay, name, suffix):
     path = RECORDED / f"{name}.jsonl.gz"
     scenario = next(each for each in load(path) if each["id"].endswith(suffix))
-    outcome = {"result": "absent", "usage": {"ghost": {}}, "quota": {}}
+    outcome = {"result": "ok", "usage": {"ghost": {}}, "quota": {}}
     scenario["steps"] = [{"do": "delete", "pod": "default/none", "outcome": outcome}]
 
     assert any("usage" in each for each in replay(scenario, path).differences)

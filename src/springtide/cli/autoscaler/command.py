@@ -11,10 +11,10 @@ from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
     DurationParam,
-    SuggestingChoice,
     SuggestingGroup,
     did_you_mean,
     optimize_options,
+    output_option,
     policy_options,
 )
 from springtide.cli.plan.command import EXPANDERS
@@ -232,14 +232,7 @@ def autoscaler(ctx: click.Context, /, **flags: Any) -> None:
 
 @autoscaler.command("status")
 @_connection
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("table", "json", "yaml")),
-    default="table",
-    show_default=True,
-    help="Output format.",
-)
+@output_option
 @click.pass_context
 def status(ctx: click.Context, /, **flags: str) -> None:
     """Show node groups, scale-ups in progress, backoffs and pods that no group helps.

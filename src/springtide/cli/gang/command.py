@@ -11,9 +11,9 @@ from springtide.cli.gang import live_commands
 from springtide.cli.options import (
     ClusterOptions,
     DurationParam,
-    SuggestingChoice,
     SuggestingGroup,
     filename_option,
+    output_option,
     policy_options,
     resolve_inputs,
     whole_cluster_options,
@@ -21,14 +21,6 @@ from springtide.cli.options import (
 
 _PATHS: Final = click.argument(
     "paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]..."
-)
-_OUTPUT: Final = click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("table", "json", "yaml")),
-    default="table",
-    show_default=True,
-    help="Output format.",
 )
 
 
@@ -53,7 +45,7 @@ gang.add_command(live_commands.status)
     type=click.Path(),
     help="Earlier dump of pods and pod groups that shows where ranks ran. May be repeated.",
 )
-@_OUTPUT
+@output_option
 @policy_options
 @whole_cluster_options
 @click.pass_context
@@ -123,7 +115,7 @@ def plan(
     show_default=True,
     help="Time to pull one workload's images, at most 24h.",
 )
-@_OUTPUT
+@output_option
 @click.option("--svg", type=click.Path(dir_okay=False), help="Plot the timeline to this SVG file.")
 @whole_cluster_options
 @click.pass_context

@@ -6,7 +6,7 @@ from typing import Final
 
 import click
 
-from springtide.cli.options import SuggestingChoice
+from springtide.cli.options import SuggestingChoice, output_option
 from springtide.cli.replicas.options import MemberConnection, member_options
 
 RUN_HELP: Final = """Run a member as a sidecar, for applications that cannot embed the library.
@@ -109,14 +109,7 @@ def run(
 @click.command("status", help=STATUS_HELP, short_help="Show labels, round and inputs.")
 @member_options
 @click.option("-w", "--watch", is_flag=True, help="Watch for changes.")
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("table", "json", "yaml")),
-    default="table",
-    show_default=True,
-    help="Output format.",
-)
+@output_option
 def status(*, url: str, token_file: str, request_timeout: float, watch: bool, output: str) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
