@@ -162,6 +162,8 @@ class KubeApi:
 
     def answer(self, asked: ReceivedRequest) -> ApiReply:
         """Handle any request except a watch."""
+        if asked.path == "/apis":
+            return status(ApiStatusError(404, "NotFound", "discovery is not served"))
         try:
             return self._answer(asked, _address(asked.path))
         except ApiStatusError as refused:
