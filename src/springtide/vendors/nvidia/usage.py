@@ -5,10 +5,11 @@ without a valid reservation, or with one although the card is not in MIG mode.
 """
 
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 
 from springtide.engine.devices.charges import positions, share_of
 from springtide.engine.devices.peak_usage import DeviceCharge, collapse
-from springtide.model.device import Allocation, DeviceShare, Inventory, MigPlacement
+from springtide.model.device import Allocation, DeviceGrant, DeviceShare, Inventory, MigPlacement
 from springtide.vendors.nvidia import mig
 
 _WITHOUT_MIG = "hami-core"
@@ -18,6 +19,9 @@ Reserved = dict[str, list[MigPlacement]]
 
 def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
     """Return the shares of this allocation; cards that the node does not have are left out."""
+    match allocation.containers:
+        case ((grant,),) if grant.mig_placement is None and not allocation.unclaimed:
+            return _single_grant(grant, inventory)
     reserved = _reserved(allocation)
     charges = collapse(allocation.containers, allocation.init_count, allocation.sidecars)
     if not reserved:
@@ -25,6 +29,26 @@ def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare
     shares = [share for charge in charges for share in _charged(charge, inventory, reserved)]
     shares.extend(_left_over(reserved, inventory))
     return tuple(shares)
+
+
+def _single_grant(grant: DeviceGrant, inventory: Inventory) -> tuple[DeviceShare, ...]:
+    """Handle the usual case, which needs no peak over containers."""
+    shares: tuple[DeviceShare, ...] = ()
+    for position in positions(inventory).get(grant.device_id, ()):
+        mode = inventory.devices[position].mode
+        shares += _interned_share(position, grant.memory_mib, grant.cores, mode)
+    return shares
+
+
+@lru_cache(maxsize=4096)
+def _interned_share(position: int, memory_mib: int, cores: int, mode: str) -> tuple[DeviceShare]:
+    share = DeviceShare(
+        position=position,
+        memory_mib=max(memory_mib, 0),
+        cores=max(cores, 0),
+        is_opaque=mode == mig.MODE,
+    )
+    return (share,)
 
 
 def _without_reservations(

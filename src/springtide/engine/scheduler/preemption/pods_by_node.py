@@ -20,12 +20,14 @@ class PodsByNode:
 
     def __init__(self, pods: Iterable[tuple[int, Pod]] = ()) -> None:
         self._on: dict[int, list[Pod]] = {}
+        lowest: dict[int, int] = {}
         for row, pod in pods:
             self._on.setdefault(row, []).append(pod)
+            if pod.spec.priority < lowest.get(row, NO_PODS):
+                lowest[row] = pod.spec.priority
         count = max(self._on, default=-1) + 1
         self._lowest: npt.NDArray[np.int64] = np.full(count, NO_PODS, np.int64)
-        for row, on in self._on.items():
-            self._lowest[row] = min(pod.spec.priority for pod in on)
+        self._lowest[list(lowest)] = list(lowest.values())
 
     def set(self, row: int, pods: list[Pod]) -> None:
         """Replace the pods of a row."""
