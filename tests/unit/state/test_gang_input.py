@@ -97,6 +97,8 @@ def test_the_chips_of_a_copied_pod_are_not_given_twice():
     cluster.cycle()
 
     assert list(cluster.chip_users().values()) == [1] * 8
+    written = cluster.pods["copy"]["metadata"]["annotations"]
+    assert written["huawei.com/AscendReal"] == written["huawei.com/Ascend910"]
 
 
 def test_a_malformed_aggregate_falls_back_to_the_per_node_reports():

@@ -84,7 +84,10 @@ def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> d
         written[_SHARING] = quota.policy
     # For other pods the device plugin writes these after it has mounted the chips.
     is_whole_node = not quota and chip_mask(grant.chips) == npu.chips
-    if (is_whole_node or _OPERATOR_LABEL in pod.labels) and (devices := base_devices(node)):
+    # It skips a pod that already has the key, even with an empty value.
+    is_copy = keys.REAL_CHIPS_ANNOTATION in pod.annotations
+    is_written = is_whole_node or is_copy or _OPERATOR_LABEL in pod.labels
+    if is_written and (devices := base_devices(node)):
         if not quota:
             written[keys.REAL_CHIPS_ANNOTATION] = format_chips(npu.resource, grant.chips)
         configuration = {
