@@ -5,13 +5,15 @@ the plan. Run as `python -m bench.autoscaler_accuracy` after `make controlplane 
 """
 
 import argparse
+import os
 import random
+import signal
 import tempfile
 from pathlib import Path
 
 from tests.e2e.support.autoscaler.addons import by_name
 from tests.e2e.support.autoscaler.sandbox import EXAMPLE, running_sandbox
-from tests.e2e.support.objects import PODS, a_pod
+from tests.e2e.support.objects import NODES, PODS, a_pod
 from tests.support.harness.polling import eventually
 
 MEMORY_MIB = {"l4": 23034, "a100": 81920}
@@ -24,11 +26,18 @@ def main():
     seeds = parser.parse_args().seeds
     print("| Seed | Group | Pod sizes | Pods | Planned | Created | In use |\n" + "| --- " * 7 + "|")
     with tempfile.TemporaryDirectory() as folder, running_sandbox(Path(folder)) as sandbox:
+        sandbox.start_autoscaler(
+            "--cloud-provider=kwok",
+            f"--filename={EXAMPLE}",
+            "--scale-down-enabled=false",
+            "--scan-interval=10s",
+        )
         for seed in seeds:
             pool, sizes, pods = workload(seed)
             row = (seed, pool, sizes, len(pods), *measure(sandbox, pods))
             print("|", " | ".join(map(str, row)), "|", flush=True)
-            sandbox.reset()
+            sandbox.delete_pods()
+            sandbox.plane.ask("DELETE", NODES)
 
 
 def workload(seed):
@@ -52,22 +61,23 @@ def workload(seed):
 
 def measure(sandbox, pods):
     """Count nodes before any has devices, once all pods run, and those that then have a pod."""
+    # Pause the autoscaler, so that it sees the whole workload at once.
+    autoscaler = sandbox.plane.processes.process_id("autoscaler")
+    os.kill(autoscaler, signal.SIGSTOP)
     for pod in pods:
         sandbox.plane.create(PODS, pod)
     eventually(
         lambda: by_name(sandbox.plane, PODS).values(),
         lambda found: all("conditions" in each["status"] for each in found),
     )
-    sandbox.start_autoscaler(
-        "--cloud-provider=kwok", f"--filename={EXAMPLE}", "--scale-down-enabled=false"
-    )
+    os.kill(autoscaler, signal.SIGCONT)
     planned = eventually(
         lambda: sandbox.nodes().values(),
         lambda found: any(REGISTER in each["metadata"]["annotations"] for each in found),
     )
     sandbox.wait_for_pods(len(pods))
     used = {each["spec"]["nodeName"] for each in by_name(sandbox.plane, PODS).values()}
-    return len(planned), len(sandbox.created), len(used)
+    return len(planned), len(sandbox.nodes()), len(used)
 
 
 if __name__ == "__main__":

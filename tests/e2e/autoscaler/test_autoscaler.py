@@ -13,6 +13,7 @@ from springtide.state.inputs import families_of
 from springtide.state.registry import PlacementPolicies
 from tests.e2e.support.autoscaler.addons import by_name
 from tests.e2e.support.autoscaler.cluster_api import CORE, create_group, running_cluster_api
+from tests.e2e.support.autoscaler.cluster_autoscaler import running_cluster_autoscaler
 from tests.e2e.support.autoscaler.karpenter import CLAIMS, POOLS, create_node_pool, start_karpenter
 from tests.e2e.support.autoscaler.sandbox import running_sandbox
 from tests.e2e.support.extender_process import shared_gpu_pod
@@ -129,14 +130,24 @@ def karpenter(sandbox, karpenter_plane):
 @pytest.fixture
 def placeholder(sandbox):
     """A second process stands in for Cluster Autoscaler. To it, only placeholders matter."""
-    group, pods = node_group("l4", EXTERNAL), "/api/v1/namespaces/kube-system/pods"
     sandbox.start_autoscaler(
-        *kwok_flags(sandbox, group),
+        *kwok_flags(sandbox, node_group("l4", EXTERNAL)),
         "--expendable-pods-priority-cutoff=1",
         "--scale-down-unneeded-time=3s",
         name="other",
     )
-    config = sandbox.write("placeholder.yaml", {"priorityClassName": "system-cluster-critical"})
+    return placeholder_provider(sandbox, priorityClassName="system-cluster-critical")
+
+
+@pytest.fixture
+def cluster_autoscaler(sandbox):
+    with running_cluster_autoscaler(sandbox.plane, EXTERNAL):
+        yield placeholder_provider(sandbox)
+
+
+def placeholder_provider(sandbox, **settings):
+    group, pods = node_group("l4", EXTERNAL), "/api/v1/namespaces/kube-system/pods"
+    config = sandbox.write("placeholder.yaml", settings)
     return Provider(
         [
             "--cloud-provider=placeholder",
@@ -180,6 +191,7 @@ ONE, MANY = (1, 20_000, 1), (4, 10_000, 2)
         ("kwok", *ONE),
         *((name, *MANY) for name in ("kwok", "clusterapi", "karpenter", "placeholder")),
         *(soak(name, *ONE) for name in ("clusterapi", "karpenter", "placeholder")),
+        soak("cluster_autoscaler", *MANY),
     ],
     indirect=["provider"],
 )
