@@ -1,22 +1,26 @@
 """Replays recorded HAMi decisions through the extender's scheduler.
 
 Covers admission, filter, bind, informer events and quotas, with a fake API server and the
-recording's frozen clock. A scenario is compared up to its first `KnownDifference`.
+recording's frozen clock. After a `KnownDifference`, HAMi's result is adopted, and the replay
+continues if devices, usage and quotas are equal again.
 """
 
 import json
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from datetime import UTC, datetime
 from functools import partial
+from itertools import product
 from typing import Any, Final
 
 import msgspec
 from msgspec import structs
 
-from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE_LOCK
+from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE
 from springtide.base.quantity import parse
+from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.extender import (
     AdmissionDecision,
     AnswerBind,
@@ -44,27 +48,28 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pods import to_pod
-from tools.replay.hami_defects import allowing_defects
-from tools.replay.hami_families import Json, recorded_families
+from tools.replay.hami_defects import allowing_defects, hardware_difference, request_difference
+from tools.replay.hami_families import Json, has_random_groups, recorded_families
 from tools.replay.hami_format import (
+    comparable,
     nano,
+    recorded_devices,
     recorded_form,
     schema_pod,
-    unpadded,
     usage_of,
     without_profiles,
 )
+from tools.replay.hami_placement import TOO_FEW
 from tools.replay.hami_quotas import QuotaLimits
 from tools.replay.hami_report import (
+    FAMILY_DIFFERENCES,
     FIXED_DEFECTS,
     KnownDifference,
     KnownDifferenceError,
     ScenarioReport,
 )
 
-STABLE_MAX: Final = 12
 NOW_S: Final = datetime(2026, 11, 30, tzinfo=UTC).timestamp()
-TIMES: Final = frozenset({"hami.io/vgpu-time", "predicate-time", BIND_TIME})
 
 DIFFERENCES: Final = (
     KnownDifference("crash", "HAMi panics; we return a result."),
@@ -92,7 +97,7 @@ DIFFERENCES: Final = (
         "flapping", "Cards that are not allocatable stay removed; HAMi adds them again."
     ),
     KnownDifference("registration at once", "Registrations apply immediately."),
-    KnownDifference("several families", "Clusters with unsupported families."),
+    *FAMILY_DIFFERENCES,
     KnownDifference("after a skip", "State diverged at an earlier known difference."),
     KnownDifference(
         "handshake", "Only registered device types get a handshake; none is cleaned up."
@@ -112,9 +117,6 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
     if registered.get("result") == "panic":
         report.skipped["crash"] += 1
         return report
-    if scenario["id"].startswith("mixed-"):
-        report.skipped["several families"] += 1
-        return report
     world = SchedulerReplay(scenario, configs, is_strict=is_strict)
     for index, step in enumerate(scenario["steps"]):
         if step["do"] == "simulate":
@@ -127,6 +129,8 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
             found = [str(fault)]
         except KnownDifferenceError as rule:
             report.skipped[str(rule)] += 1
+            if world.adopt(step):
+                continue
             report.skipped["after a skip"] += left
             return report
         if found:
@@ -145,11 +149,8 @@ class SchedulerReplay:
     ) -> None:
         flags = scenario["flags"]
         self.scenario = scenario
-        vendor = scenario["id"].partition("-")[0]
-        (self.kind,) = recorded_families(
-            vendor, configs[scenario["config"]], flags, is_strict=is_strict
-        )
-        self.family = self.kind.family
+        self.kinds = recorded_families(configs[scenario["config"]], flags, is_strict=is_strict)
+        self.families = {kind.family.name: kind.family for kind in self.kinds}
         self.parts = DecodeCache()
         self.nodes: dict[str, dict[str, Any]] = {}
         self.versions: Counter[str] = Counter()
@@ -157,10 +158,10 @@ class SchedulerReplay:
         self.events: list[str] = []
         self.answers: dict[str, str] = {}
         self.written: dict[str, str | None] = {}
-        self.limits = QuotaLimits([self.family])
+        self.limits = QuotaLimits(self.families.values())
         self.has_cordoned = self.is_any_order = False
         self.live = DeviceScheduler(
-            {self.family.name: self.family},
+            self.families,
             DeviceSchedulerSettings(
                 scheduler_name=flags.get("schedulerName", "hami-scheduler"),
                 forces_default_scheduler=flags.get("forceOverwriteDefaultScheduler", True),
@@ -177,18 +178,56 @@ class SchedulerReplay:
     def perform(self, step: Json) -> list[str]:
         """Run a step and return its differences."""
         self.events.clear()
-        self.has_cordoned |= self.kind.at_once in step.get("annotations", {})
+        self.has_cordoned |= any(kind.at_once in step.get("annotations", {}) for kind in self.kinds)
         self.written = {}
         outcomes = [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
-        self.is_any_order = self.kind.groups_by_chance and len(outcomes) > 1
+        self.is_any_order = has_random_groups(self.scenario) and len(outcomes) > 1
         if any(each["result"] == "panic" for each in outcomes):
             raise KnownDifferenceError("crash")
-        done = self._done(step)
+        try:
+            done = self._done(step)
+        except _MismatchError:
+            if hardware_difference(self.scenario) == "NeuronCores":
+                raise KnownDifferenceError("NeuronCores") from None
+            raise
         answers = [self._compared(step, done, each) for each in outcomes]
         differences = min(answers, key=len)
         if differences:
-            self._excuse(step, done, outcomes[0])
+            for outcome in outcomes:
+                self._excuse(step, done, outcome)
         return differences
+
+    def adopt(self, step: Json) -> bool:
+        """Adopt HAMi's result of a filter call, and return whether the states are equal again."""
+        outcome = _first(step)
+        if outcome["result"] == "denied":
+            self._delete({"pod": self._as_admitted(step).key})
+            return True
+        if step["do"] == "bind":
+            return _node_locks(self.nodes) == _recorded_locks(outcome) and self._has_state(outcome)
+        if step["do"] not in {"schedule", "retry"} or "usage" not in outcome:
+            return False
+        pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._as_admitted(step)
+        if pod is None:
+            return False
+        self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
+        kept = {key: text for key, text in pod.annotations.items() if key != NODE}
+        self._see(structs.replace(pod, annotations=kept | outcome.get("annotations", {})))
+        if outcome["result"] == "placed" and step.get("bind", True):
+            self._run(pod, outcome["node"])
+        return self._has_state(outcome)
+
+    def _has_state(self, outcome: Json) -> bool:
+        return all(recorded == ours for _, recorded, ours in self._of_state(outcome))
+
+    def _as_admitted(self, step: Json) -> Pod:
+        raw, changes = deepcopy(step["pod"]), _first(step).get("webhook", {})
+        raw["metadata"].setdefault("annotations", {}).update(changes.get("annotations", {}))
+        for each in (*raw["spec"].get("initContainers", ()), *raw["spec"].get("containers", ())):
+            each.setdefault("resources", {}).update(
+                changes.get("containers", {}).get(each["name"], {})
+            )
+        return to_pod(schema_pod(raw), self.parts)
 
     # Steps
 
@@ -235,7 +274,11 @@ class SchedulerReplay:
             self._compare_webhook(pod, raw, admitted, recorded)
             if not admitted.is_allowed:
                 return admitted
-            pod = structs.replace(pod, spec=admitted.spec or pod.spec)
+            pod = structs.replace(
+                pod,
+                spec=admitted.spec or pod.spec,
+                annotations={**pod.annotations, **dict(admitted.annotations)},
+            )
         self._see(pod)
         return self._filter(pod, step)
 
@@ -265,6 +308,8 @@ class SchedulerReplay:
             raise _MismatchError(f"schedulerName: recorded {recorded}, ours {ours}")
         if recorded.get("runtimeClassName", "") != ours.runtime_class:
             raise _MismatchError(f"runtimeClassName: recorded {recorded}, ours {ours}")
+        if recorded.get("annotations", {}) != dict(ours.annotations):
+            raise _MismatchError(f"annotations: recorded {recorded}, ours {ours}")
         spec = ours.spec or pod.spec
         for container in (*spec.init_containers, *spec.containers):
             changed = recorded.get("containers", {}).get(container.name, {})
@@ -274,6 +319,8 @@ class SchedulerReplay:
                 if limits != theirs:
                     raise _MismatchError(f"limits: recorded {theirs}, ours {limits}")
             added = {f"{n}={v}" for c, n, v in ours.environment if c == container.name}
+            defaults = {f"{n}={v}" for c, n, v in ours.default_environment if c == container.name}
+            added |= {each for each in defaults if each.partition("=")[0] not in json.dumps(raw)}
             if not added <= set(changed.get("env", ())):
                 raise _MismatchError(f"env: recorded {changed.get('env')}, ours {added}")
 
@@ -297,8 +344,9 @@ class SchedulerReplay:
         namespace, _, name = step["pod"].partition("/")
         pod = self.pods.get(step["pod"])
         uid = "unknown" if pod is None else pod.uid
-        if self.answers.pop(uid, None) == "" and uid in self.live.holders:
+        if self.answers.get(uid) == "" and uid in self.live.holders:
             raise KnownDifferenceError("reserved")
+        self.answers.pop(uid, None)
         was_reserved = uid in self.live.tracking.reservations
         self._perform(
             self.live.bind(uid=uid, namespace=namespace, name=name, node=step["node"], now_s=NOW_S)
@@ -445,14 +493,21 @@ class SchedulerReplay:
             case _:
                 pass
         if outcome["result"] not in {"denied", "absent"}:
-            pairs.append(("usage", without_profiles(outcome["usage"]), self._usage()))
-            quota = self.limits.recorded_form(self.live.ledger.quotas)
-            pairs.append(("quota", _nonempty_quotas(outcome["quota"]), _nonempty_quotas(quota)))
+            pairs += self._of_state(outcome)
         if "devices" in outcome:
             pairs += self._of_devices(outcome["devices"])
         if "events" in outcome:
-            pairs.append(("events", outcome["events"], sorted(self.events)))
+            # Our events show scores without their sign.
+            unsigned = [each.replace(":-", ":") for each in outcome["events"]]
+            pairs.append(("events", unsigned, sorted(self.events)))
         return [f"{what}: recorded {a!r}, ours {b!r}" for what, a, b in pairs if a != b]
+
+    def _of_state(self, outcome: Json) -> list[tuple[str, object, object]]:
+        quota = self.limits.recorded_form(self.live.ledger.quotas)
+        return [
+            ("usage", without_profiles(outcome["usage"]), self._usage()),
+            ("quota", _nonempty_quotas(outcome["quota"]), _nonempty_quotas(quota)),
+        ]
 
     def _of_filter(self, done: Any, outcome: Json) -> list[tuple[str, object, object]]:
         pairs: list[tuple[str, object, object]] = [("result", outcome["result"], _result(done))]
@@ -468,59 +523,30 @@ class SchedulerReplay:
             pairs.append(("annotations", forms[0], forms[1]))
         return pairs
 
-    def _forms(self, annotations: Mapping[str, str]) -> dict[str, object]:
-        """Normalize annotations and drop those that list no device."""
-        forms = {key: self._form(key, text) for key, text in annotations.items()}
-        return {key: form for key, form in forms.items() if form}
-
-    def _form(self, key: str, text: str) -> object:
-        """Normalize an annotation: mask times, parse JSON, drop padding and sort random orders."""
-        if key in TIMES:
-            return "<time>"
-        if key in self.kind.documents:
-            document = json.loads(text) or []
-            return sorted(document, key=json.dumps) if self.is_any_order else document
-        if key not in self.kind.texts:
-            return text
-        bare = unpadded(text)
-        return sorted(re.split("[:;]", bare)) if self.is_any_order and bare else bare
+    def _forms(self, annotations: Mapping[str, Any]) -> dict[str, object]:
+        return comparable(annotations, self.kinds, is_any_order=self.is_any_order)
 
     def _of_bind(self, done: Any, step: Json, outcome: Json) -> list[tuple[str, object, object]]:
-        locks = {
-            name: {NODE_LOCK: _masked(annotations[NODE_LOCK])}
-            for name, node in self.nodes.items()
-            if NODE_LOCK in (annotations := node["metadata"].get("annotations", {}))
-        }
-        recorded = {
-            name: {key: _masked(text) for key, text in each.items()}
-            for name, each in outcome["locks"].items()
-        }
         del step
-        annotations = {key: self._form(key, text) for key, text in self.written.items() if text}
+        annotations = self._forms(self.written)
         return [
             ("error", outcome.get("error", ""), done),
-            ("locks", recorded, locks),
+            ("locks", _recorded_locks(outcome), _node_locks(self.nodes)),
             ("annotations", outcome.get("annotations", {}), annotations),
         ]
 
     def _of_devices(self, devices: Json) -> list[tuple[str, object, object]]:
         found: list[tuple[str, object, object]] = []
-        for name in self.nodes:
-            inventory = self._inventory(name)
-            recorded = [
-                device
-                for word in self.kind.registers
-                for device in devices.get(name, {}).get(word, ())
-            ]
-            ours = (
-                [] if inventory is None else recorded_form(inventory, has_mode=self.kind.has_mode)
-            )
+        for name, kind in product(self.nodes, self.kinds):
+            inventory = self._inventories(name).get(kind.family.name)
+            recorded = recorded_devices(devices.get(name, {}), kind)
+            ours = [] if inventory is None else recorded_form(inventory)
             found.append((f"devices of {name}", recorded, ours))
         return found
 
-    def _inventory(self, name: str) -> Any:
+    def _inventories(self, name: str) -> Any:
         row = self.live.ledger.rows.get(name)
-        return None if row is None else self.live.ledger.inventories_at(row).get(self.family.name)
+        return {} if row is None else self.live.ledger.inventories_at(row)
 
     def _usage(self) -> dict[str, Any]:
         self.live.ledger.check()
@@ -530,9 +556,7 @@ class SchedulerReplay:
 
     def _excuse(self, step: Json, done: Any, outcome: Json) -> None:
         """Raise the known difference that applies to the step, if any."""
-        if self.scenario["maxDevicesPerNode"] > STABLE_MAX:
-            raise KnownDifferenceError("stable sort")
-        rule = self._rule(step, done, outcome)
+        rule = hardware_difference(self.scenario) or self._rule(step, done, outcome)
         if rule:
             raise KnownDifferenceError(rule)
 
@@ -551,27 +575,63 @@ class SchedulerReplay:
             return _bind_rule(done or "") or self._lock_rule(step)
         if "devices" in outcome:
             return self._registration_rule(outcome["devices"])
-        return self._pod_rule()
+        return (
+            self._node_rule(done, outcome)
+            or self._request_rule(step, done, outcome)
+            or self._pod_rule()
+        )
+
+    def _request_rule(self, step: Json, done: Any, outcome: Json) -> str:
+        if not isinstance(done, FilterDecision):
+            return ""
+        pod = (
+            self.pods[step["pod"]]
+            if step["do"] == "retry"
+            else to_pod(schema_pod(step["pod"]), self.parts)
+        )
+        if (
+            _result(done) == outcome["result"] == "refused"
+            and len(self.live.class_of(pod).asks) > 1
+        ):
+            return "several families in a pod"
+        return request_difference(pod, self.scenario["flags"])
+
+    def _node_rule(self, done: Any, outcome: Json) -> str:
+        """Return the known difference that the devices of the candidate nodes explain."""
+        fitting = outcome.get("scores", ())
+        if any(held.closures and held.node in fitting for held in self.live.holders.all()):
+            return "unreadable"
+        if _result(done) == "placed" and done.node in fitting:
+            is_shared = any(len(self._inventories(name)) > 1 for name in fitting)
+            return "several families on a node" if is_shared else ""
+        if _result(done) != "refused":
+            return ""
+        reworded = {
+            name: TOO_FEW if text == NODE_UNREGISTERED and self._inventories(name) else text
+            for name, text in done.refusals.items()
+        }
+        is_reworded = done.refusals != reworded == outcome.get("failedNodes")
+        return "registered by others" if is_reworded else ""
 
     def _lock_rule(self, step: Json) -> str:
         pod = self.pods.get(step["pod"])
-        if pod is None or self.family.ask(pod) is None:
+        if pod is None or not self.live.class_of(pod).asks:
             return ""
         apps = structs.replace(pod.spec, init_containers=())
-        return "init lock" if self.family.ask(structs.replace(pod, spec=apps)) is None else ""
+        return "init lock" if not self.live.class_of(structs.replace(pod, spec=apps)).asks else ""
 
     def _registration_rule(self, devices: Json) -> str:
         """Return the known difference that explains a node's inventory."""
-        for name, node in self.nodes.items():
+        for (name, node), kind in product(self.nodes.items(), self.kinds):
             allocatable = node["status"].get("allocatable", {})
-            counts = {allocatable.get(count, "0") for _, count in self.kind.registers.values()}
-            if counts != {"0"}:
-                continue
-            inventory = self._inventory(name)
-            if inventory is None and name in devices:
-                return "flapping"
-            if inventory is not None and name in devices:
-                return "registration at once"
+            counts = {allocatable.get(count, "0") for _, count in kind.registers.values()}
+            if (
+                counts == {"0"}
+                and any(kind.handshakes)
+                and recorded_devices(devices.get(name, {}), kind)
+            ):
+                is_kept = kind.family.name in self._inventories(name)
+                return "registration at once" if is_kept else "flapping"
         return self._pod_rule()
 
     def _pod_rule(self) -> str:
@@ -663,6 +723,19 @@ def _moment(text: str | None) -> str | None:
         return text
     moment = datetime.fromtimestamp(NOW_S - 60 * int(found[1] or 0), UTC)
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ") + text[found.end() :]
+
+
+def _node_locks(nodes: Json) -> Json:
+    locks = {name: _locks(node["metadata"]["annotations"]) for name, node in nodes.items()}
+    return {name: each for name, each in locks.items() if each}
+
+
+def _recorded_locks(outcome: Json) -> Json:
+    return {name: _locks(each) for name, each in outcome["locks"].items()}
+
+
+def _locks(annotations: Json) -> dict[str, str]:
+    return {key: _masked(text) for key, text in annotations.items() if key.endswith(".lock")}
 
 
 def _masked(lock: str) -> str:

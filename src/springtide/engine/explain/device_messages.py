@@ -50,9 +50,12 @@ class _ReasonContext(msgspec.Struct, frozen=True):
 
 
 def describe_device_rejection(
-    refusal: Rejection, cells: MaskedCells | None, wishes: Iterable[ReducibleRequest]
+    refusal: Rejection,
+    cells: MaskedCells | None,
+    wishes: Iterable[ReducibleRequest],
+    hints: Mapping[str, str] | None = None,
 ) -> str:
-    """Describe the device shortage on nodes that share a rejection."""
+    """Describe the device shortage on nodes that share a rejection; `hints` override by reason."""
     if NODE_UNREGISTERED in refusal.reasons:
         return (
             f"no {refusal.rule} device is registered; if the node has any, start its device plugin"
@@ -65,7 +68,8 @@ def describe_device_rejection(
         return _whole_node(refusal, cells, by_kind)
     total = _total(refusal.text)
     parts = (
-        _describe(reason, _ReasonContext(number, total, cells.of_reason(reason), by_kind))
+        (hints or {}).get(reason)
+        or _describe(reason, _ReasonContext(number, total, cells.of_reason(reason), by_kind))
         for reason, number in sorted(counts.items(), key=lambda item: -item[1])
     )
     return "; ".join(parts)
@@ -160,6 +164,7 @@ _FORMATTERS: Final[Mapping[str, Callable[[_ReasonContext], str]]] = {
     DeviceReason.CARD_TIME_SLICING_EXHAUSTED: _shared,
     DeviceReason.CARD_COMPUTE_UNITS_EXHAUSTED: _verb("has no free cores", "have no free cores"),
     DeviceReason.CARD_NOT_HEALTH: _verb("is unhealthy", "are unhealthy"),
+    DeviceReason.CARD_UNHEALTHY: _verb("is unhealthy", "are unhealthy"),
     DeviceReason.CARD_CORDONED: _verb("is cordoned", "are cordoned"),
     DeviceReason.NUMA_NOT_FIT: _verb(
         "was skipped because all devices must share a NUMA node",

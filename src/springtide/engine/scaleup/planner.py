@@ -22,6 +22,7 @@ from springtide.engine.scaleup.apply import (
     AppliedScaleUp,
     ApplyContext,
     apply_decision,
+    apply_layout,
     apply_min_sizes,
 )
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
@@ -78,6 +79,7 @@ class _Planner:
     def __init__(self, situation: PlanInput, chain: Sequence[Expander]) -> None:
         self.situation = situation
         self.chain = chain
+        self.settled = situation.settled
         self.tables = situation.tables
         self.progress = situation.progress
         self.overlay = Overlay(self.tables.ledger)
@@ -97,6 +99,8 @@ class _Planner:
 
     def run(self) -> ScaleUpPlan:
         """Fill existing nodes, scale up in rounds, and explain the remaining pods."""
+        assigned = self._apply_layout()
+        self.settled = self.settled.union(assigned)
         allocation = allocate_gangs(self.situation.pending, self.situation.gangs, self)
         if self.situation.manner.raises_to_minimum:
             allocation = self._raise(allocation)
@@ -119,6 +123,7 @@ class _Planner:
             ),
             short=self.short,
             gangs=gangs,
+            assigned=assigned,
         )
 
     # PlacementTarget interface
@@ -136,15 +141,15 @@ class _Planner:
         """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
         classifier = self.situation.classifier
         self.asking.forget()
+        if self.settled:
+            pods = [pod for pod in pods if pod.uid not in self.settled]
         left = self._fill(pods, domain)
         if domain is not None and not domain.groups:
             return left
-        self.asking.ask(left)
+        batches = batch_pods(left, classifier)
+        self.asking.ask(each.first for each in batches)
         if self.objected is None:
-            evaluated = [
-                (each, self.asking.answers(each.pod_class, {}))
-                for each in batch_pods(left, classifier)
-            ]
+            evaluated = [(each, self.asking.answers(each.pod_class, {})) for each in batches]
             self.objected = count_rejections(evaluated)
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
@@ -155,7 +160,7 @@ class _Planner:
                 left = self._fill(left, domain)
             if round_number and (self.is_moving or self.asking.is_counted):
                 self.asking.ask(left)
-            done = self._grow(batch_pods(left, classifier), domain)
+            done = self._grow(batch_pods(left, classifier) if round_number else batches, domain)
             if done is None:
                 return left
             left = tuple(pod for pod in left if pod.uid not in done)
@@ -175,6 +180,20 @@ class _Planner:
         self.course.commit()
 
     # Scale-up
+
+    def _apply_layout(self) -> dict[str, tuple[int, ...]]:
+        """Add the nodes of the layout, and return the devices of the pods that really fit them."""
+        assigned: dict[str, tuple[int, ...]] = {}
+        for group, nodes in self.situation.layout.items():
+            self.asking.ask(())
+            size = self.course.sizes[group]
+            scale_up = GroupScaleUp(name=group, size_before=size, size_after=size + len(nodes))
+            placed = apply_layout(scale_up, nodes, self._picture())
+            self._record(scale_up, tuple(placed), why="part of the cheapest mix")
+            for name, pods in placed.items():
+                self.course.place((each.pod, name) for each in pods)
+                assigned |= {each.pod.uid: each.devices for each in pods}
+        return assigned
 
     def _grow(
         self, remaining: Sequence[PodBatch], domain: TopologyDomain | None
@@ -207,7 +226,7 @@ class _Planner:
         together = self.is_moving and len(growths) > 1
         self.overlay.fork()
         applied = apply_decision(growths, decision, waiting, self._picture(), together=together)
-        if not applied.pods:
+        if not applied.moved and not any(applied.placed.values()):
             self.overlay.revert()
             self.course.rejected = {option.group.name: SHUT_OUT for option in decision.options}
             return None
