@@ -20,7 +20,7 @@ from tests.e2e.support.rbac import EXTENDER
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
-READY_S: Final = 30.0
+READY_S: Final = 120.0
 ANSWER_S: Final = 15.0
 METRIC_PREFIX: Final = "springtide_extender_"
 

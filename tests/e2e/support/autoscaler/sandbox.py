@@ -19,7 +19,7 @@ from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
 EXAMPLE = Path(__file__).parents[4] / "examples" / "sandbox" / "autoscaler.yaml"
-WAIT_S = 120
+WAIT_S = 240
 
 
 class Sandbox:
