@@ -57,8 +57,7 @@ class AwsProvider:
         self._selection = selection
         self._warn = warn
         self._clients: dict[str, Any] = {}
-        self._instance_types: dict[tuple[str, ...], str] = {}
-        self._types_expire_s = 0.0
+        self._instance_types: dict[tuple[str, ...], tuple[str, float]] = {}
         self._activity_before_increase: dict[str, str] = {}
 
     def close(self) -> None:
@@ -149,19 +148,20 @@ class AwsProvider:
         """Return the type that the group launches first, or an empty string if it is unknown."""
         if asg.overrides:
             return str(asg.overrides[0].get("InstanceType", ""))
-        if (now_s := asyncio.get_running_loop().time()) >= self._types_expire_s:
-            self._instance_types, self._types_expire_s = {}, now_s + _INSTANCE_TYPE_TTL_S
         mixed = asg.mixed_instances_policy.get("LaunchTemplate", {})
         template = asg.launch_template or mixed.get("LaunchTemplateSpecification", {})
         key = (asg.launch_configuration_name, *template.values())
-        if key not in self._instance_types:
+        known, expires_s = self._instance_types.get(key, ("", 0.0))
+        if (now_s := asyncio.get_running_loop().time()) >= expires_s:
             try:
                 launches = await self._launch_settings(asg.launch_configuration_name, template)
             except ProviderError as error:
-                self._warn(f"The instance type of {asg.name} is unknown: {error}")
-                return ""
-            self._instance_types[key] = launches[0].get("InstanceType", "") if launches else ""
-        return self._instance_types[key]
+                # A changed type would discard the template learned from the group's last node.
+                self._warn(f"Cannot look up the instance type of {asg.name}: {error}")
+                return known
+            known = launches[0].get("InstanceType", "") if launches else ""
+            self._instance_types[key] = known, now_s + _INSTANCE_TYPE_TTL_S
+        return known
 
     async def _launch_settings(self, configuration: str, template: Mapping[str, str]) -> Any:
         if not template:

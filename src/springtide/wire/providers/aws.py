@@ -79,6 +79,8 @@ def to_group(
     weights = {each.get("WeightedCapacity") or "1" for each in asg.overrides}
     if asg.desired_capacity_type != "units" or weights - {"1"}:
         raise origin.fault((), "its capacity is not an instance count; remove the weights.")
+    if "eks:nodegroup-name" in tags and not with_prefix(tags, _TEMPLATE):
+        warn(f"{asg.name}: to scale from zero, repeat its labels and taints as {_TEMPLATE} tags.")
     zone = next(iter(asg.availability_zones), "")
     defaults = {
         ARCH: "" if instance_type in catalog.instance_types() else "amd64",

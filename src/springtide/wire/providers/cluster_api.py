@@ -83,10 +83,17 @@ def to_group(
     bare = sorted(pool.provider_ids - {each.id for each in machines})
     if bare and not machines:
         warn(f"{name} is not scaled down: without Machines, no instance can be selected.")
+    rivals = [
+        each.metadata.name
+        for each in alive
+        if DELETE_MACHINE in each.metadata.annotations and not each.is_marked
+    ]
+    if rivals:
+        warn(f"{name} is not scaled down while Machine {rivals[0]} is annotated {DELETE_MACHINE}.")
     is_rolling = len({each.metadata.labels.get(f"{PREFIX}set-name") for each in alive}) > 1
     if scalable.spec.paused or f"{PREFIX}paused" in annotations:
         group = replace(group, min_size=target, max_size=target)
-    elif bare or is_rolling:
+    elif bare or rivals or is_rolling:
         # Cluster API might remove another machine than the drained one.
         group = replace(group, min_size=max(target, group.min_size))
     return ProviderGroup(

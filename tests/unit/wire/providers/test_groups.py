@@ -9,8 +9,9 @@ from springtide.wire.providers import aws, cluster_api
 from springtide.wire.providers.groups import read_options
 
 
-def machine(name, *, machine_set="a", **status):
+def machine(name, *, machine_set="a", marks=(), **status):
     metadata = {"name": name, "labels": {"cluster.x-k8s.io/set-name": machine_set}}
+    metadata["annotations"] = dict.fromkeys(marks, "yes")
     return msgspec.convert({"metadata": metadata, "status": status}, cluster_api.Machine)
 
 
@@ -30,6 +31,7 @@ def auto_scaling_group(**fields):
     [
         ({"machines": [machine("x"), machine("y")]}, (0, 5)),
         ({"machines": [machine("x"), machine("y", machine_set="b")]}, (2, 5)),
+        ({"machines": [machine("x", marks=[cluster_api.DELETE_MACHINE])]}, (2, 5)),
         ({"ids": ["x", "y"]}, (2, 5)),
         ({"paused": True}, (2, 2)),
     ],
