@@ -1,8 +1,8 @@
 """Informers that feed a `ClusterCache`.
 
-Events are buffered until `flush`, so the cache does not change while a thread plans on it. Nodes and
-pods are applied one by one. The other kinds are decoded again, one API group at a time,
-when one of their objects has changed.
+Events are buffered until `flush`, so the cache does not change while a thread plans on it. Nodes, pods
+and MindCluster's reports are applied one by one. The other kinds are decoded again, one API group at
+a time, when one of their objects has changed.
 """
 
 import asyncio
@@ -31,12 +31,20 @@ from springtide.edge.cluster import (
     WatchScope,
 )
 from springtide.edge.json_log import Log
+from springtide.model.config_map import ConfigMap
 from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
 from springtide.state.extenders.classification import classify_extenders
 from springtide.state.registry import PlacementPolicies
+from springtide.wire.ascend.keys import is_health_config_map
 from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
+from springtide.wire.k8s.api_resources import (
+    MINDCLUSTER_SELECTORS,
+    QUEUED_WORKLOADS,
+    ApiResource,
+    planning_resources,
+)
+from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_node, decode_pod
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
@@ -82,8 +90,9 @@ class ClusterInformers:
         log: Log,
         policies: PlacementPolicies = _DEFAULT_POLICIES,
         resources: Iterable[ApiResource] | None = None,
+        with_preferences: bool = False,
     ) -> None:
-        self.cache = ClusterCache(_merge([files]), policies)
+        self.cache = ClusterCache(_merge([files]), policies, with_preferences=with_preferences)
         self.synced = asyncio.Event()
         self.changed = asyncio.Event()
         self.on_pod: Callable[[Pod], None] = lambda _: None
@@ -98,7 +107,8 @@ class ClusterInformers:
         self._buffers: dict[ApiResource, dict[str, Any]] = {each: {} for each in self._resources}
         self._documents: dict[str, dict[tuple[ApiResource, str], bytes]] = {}
         self._decoded: dict[str, DecodedInput] = {}
-        self._decode_cache, self._decodes = DecodeCache(), 0
+        self._decode_cache, self._decodes = DecodeCache(with_preferences=with_preferences), 0
+        self._reports: dict[str, ConfigMap] = {}
 
     @property
     def is_stale(self) -> bool:
@@ -131,6 +141,8 @@ class ClusterInformers:
                 self._apply(buffer, "Node", self.cache.set_node)
             elif resource == PODS:
                 self._apply(buffer, "Pod", self.cache.set_pod)
+            elif resource.selector in MINDCLUSTER_SELECTORS:
+                self._apply_reports(buffer)
             elif buffer:
                 sections.add(section := _section(resource))
                 documents = self._documents.setdefault(section, {})
@@ -151,6 +163,17 @@ class ClusterInformers:
                 self.cache.raws[f"{kind}/{key}"] = raw
             elif self.keeps_raws:
                 self.cache.raws.pop(f"{kind}/{key}", None)
+
+    def _apply_reports(self, buffer: Mapping[str, Any]) -> None:
+        if not buffer:
+            return
+        for key, entry in buffer.items():
+            if entry is None:
+                self._reports.pop(key, None)
+            elif is_health_config_map(entry[0].namespace, entry[0].name):
+                self._reports[key] = entry[0]
+        self._decoded["reports"] = DecodedInput(config_maps=tuple(self._reports.values()))
+        self.cache.set_objects(_merge([self._files, *self._decoded.values()]))
 
     def _decode_section(self, section: str) -> None:
         items = b",".join(self._documents[section].values())
@@ -174,6 +197,8 @@ class ClusterInformers:
     async def _watch(self, resource: ApiResource) -> Never:
         reader = {NODES: decode_node, PODS: decode_pod}.get(resource)
         convert = partial(self._decode, reader) if reader else partial(_as_document, resource)
+        if resource.selector in MINDCLUSTER_SELECTORS:
+            convert = partial(self._decode, lambda data, _: decode_config_map(data))
         await self._cluster.follow(
             TypedResource[Any](resource, convert),
             partial(self._receive, resource, self._buffers[resource]),
@@ -183,7 +208,7 @@ class ClusterInformers:
     def _decode(self, reader: Callable[..., object], data: msgspec.Raw) -> object:
         self._decodes += 1
         if not self._decodes % _DECODES_PER_CACHE:
-            self._decode_cache = DecodeCache()
+            self._decode_cache = DecodeCache(with_preferences=self.cache.with_preferences)
         try:
             return reader(data, self._decode_cache), data.copy() if self.keeps_raws else None
         except (SpringtideError, msgspec.MsgspecError) as error:

@@ -27,6 +27,7 @@ from springtide.state.cluster_state import ClusterState, open_cluster_state
 from springtide.state.completeness import missing_objects, scope_problems, unplanned_pods
 from springtide.state.device_problems import device_problems, webhook_remedies
 from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.gang_fit import find_policy_jobs
 from springtide.state.inputs import InvalidInputError, input_report
 from springtide.state.namespace_quotas import exceeded_quota_notes
 from springtide.state.registry import PlacementPolicies
@@ -83,12 +84,24 @@ def run(
         prices = PriceModel(cluster_size=state.picture.ledger.count)
         inputs = replace(_plan_input(state, request, clock), progress=onlooker.progress)
         chain = build_expanders(request.expanders, prices=prices, rng=rng)
-        if request.optimize_s is None:
-            result, optimization = plan(inputs, chain), None
-        else:
+        optimization = None
+
+        def solve(given: PlanInput) -> ScaleUpPlan:
+            nonlocal optimization
+            if request.optimize_s is None:
+                return plan(given, chain)
             from springtide.apps.plan.cost import optimize  # noqa: PLC0415 - HiGHS is slow to load
 
-            result, optimization = optimize(inputs, chain, request.optimize_s)
+            cheapest, optimization = optimize(given, chain, request.optimize_s)
+            return cheapest
+
+        if jobs := find_policy_jobs(found, state):
+            # Imported late to keep start-up fast.
+            from springtide.apps.plan.gang_policies import plan_with_policies  # noqa: PLC0415
+
+            result = plan_with_policies(inputs, solve, jobs)
+        else:
+            result = solve(inputs)
     log_plan(result, state.picture, onlooker.tell)
     snapshot, frameworks, account = state.picture, state.judges, state.heard.account()
     notes = (
@@ -105,6 +118,7 @@ def run(
         read=input_report(found, notes),
         problems=(
             *scope_problems(state.problems, lambda each: request.namespace in {"", each}),
+            *(jobs.problems if jobs else ()),
             *unplanned_pods(snapshot.apart),
             *missing_objects(found, snapshot.waiting),
             *device_problems(snapshot.waiting, found, state.device_models),
