@@ -7,6 +7,7 @@ the plan. Run as `python -m bench.autoscaler_accuracy` after `make controlplane 
 import argparse
 import os
 import random
+import re
 import signal
 import tempfile
 from pathlib import Path
@@ -17,7 +18,6 @@ from tests.e2e.support.objects import NODES, PODS, a_pod
 from tests.support.harness.polling import eventually
 
 MEMORY_MIB = {"l4": 23034, "a100": 81920}
-REGISTER = "hami.io/node-nvidia-register"
 
 
 def main():
@@ -60,7 +60,7 @@ def workload(seed):
 
 
 def measure(sandbox, pods):
-    """Count nodes before any has devices, once all pods run, and those that then have a pod."""
+    """Count the nodes of the first scale-up, all nodes once the pods run, and those with a pod."""
     # Pause the autoscaler, so that it sees the whole workload at once.
     autoscaler = sandbox.plane.processes.process_id("autoscaler")
     os.kill(autoscaler, signal.SIGSTOP)
@@ -71,13 +71,11 @@ def measure(sandbox, pods):
         lambda found: all("conditions" in each["status"] for each in found),
     )
     os.kill(autoscaler, signal.SIGCONT)
-    planned = eventually(
-        lambda: sandbox.nodes().values(),
-        lambda found: any(REGISTER in each["metadata"]["annotations"] for each in found),
-    )
     sandbox.wait_for_pods(len(pods))
     used = {each["spec"]["nodeName"] for each in by_name(sandbox.plane, PODS).values()}
-    return len(planned), len(sandbox.nodes()), len(used)
+    log = sandbox.plane.processes.log("autoscaler").read_text()
+    planned = int(re.findall(r"size set to (\d+) instead of 0", log)[-1])
+    return planned, len(sandbox.nodes()), len(used)
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ The sandbox is ready. It has no nodes yet. In another terminal:
   kubectl apply -f examples/sandbox/inference.yaml  # six pods that share GPUs
   kubectl get pods -o wide --watch                  # nodes appear and the pods run
   springtide autoscaler status
-  springtide headroom
+  springtide headroom -A
   kubectl scale deployment inference --replicas=0   # the nodes go after about 20 s
 
 Logs are in {logs}.
