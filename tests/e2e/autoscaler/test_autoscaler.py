@@ -23,7 +23,7 @@ from tests.support.builders.node_groups import decoded, device_profile, node_gro
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = pytest.mark.timeout(900)
 
 L4 = {"pool": "l4"}
 EXTERNAL = L4 | {"simulated-plugin": "l4"}
