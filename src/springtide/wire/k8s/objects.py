@@ -5,7 +5,7 @@ individually, so an invalid object does not affect the others. Invalid objects b
 `InputProblem`, and unused kinds are counted.
 """
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Mapping
 from typing import Final
 
@@ -33,6 +33,7 @@ from springtide.wire.k8s.kinds import (
     CUSTOM_DECODER,
     DECODERS,
     AnyObject,
+    Object,
     ObjectList,
     group_of,
     is_supported_kind,
@@ -99,8 +100,17 @@ class ObjectCollector:
 
     def add_list(self, listed: ObjectList, source: str, data: bytes = b"") -> None:
         """Add the items of a list that was decoded in one pass from `data`."""
+        self.drain_items(deque(listed.items), source, data)
+
+    def drain_items(self, items: deque[Object], source: str, data: bytes) -> None:
+        """Like `add_list`, but release each item, so that later records reuse its memory."""
         raws: tuple[msgspec.Raw, ...] = ()
-        for index, read in enumerate(listed.items):
+        for index in range(len(items)):
+            read = items.popleft()
+            if isinstance(read, schema.Pod) and read.api_version == "v1" and read.metadata.name:
+                self._count("Pod", source)
+                self._store(read, source, "", None)
+                continue
             kind, group, at = type(read).__name__, group_of(read.api_version), f"items[{index}]"
             if (group, kind) in DECODERS or not read.api_version:
                 self._add(read, kind, source, at)
