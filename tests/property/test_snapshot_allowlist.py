@@ -139,9 +139,11 @@ def test_every_key_that_planning_refers_to_is_allowed():
     packages = (
         "model",
         "vendors",
-        "engine/framework",
+        "engine/scheduler/framework",
+        "engine/templates",
         "engine/simulation",
         "apps/groups",
+        "wire/ascend",
         "wire/hami",
     )
     keys = {
