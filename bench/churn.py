@@ -2,9 +2,10 @@
 
 Pods of the public trace arrive at random, at an offered load of 95% of all GPUs, with exponentially
 distributed lifetimes. A pod that does not fit on arrival is rejected. The warm-up is excluded.
-`prod` uses the production placement path; the baselines are in `springtide.policies.published`.
+`prod` and `default` (HAMi's default policies) use the production placement path; the others are
+in `springtide.policies.published`.
 
-`python bench/churn.py [TRACE [LOAD [SEEDS]]]` prints means over several seeds.
+`python bench/churn.py [TRACE [LOAD [SEEDS [POLICIES]]]]` prints means over several seeds.
 """
 
 import heapq
@@ -149,14 +150,16 @@ def _simulate(found: TraceWorkload, path: Placer, *, seed: int, load: float) -> 
 
 def main(words: list[str]) -> None:
     """Print the means of several seeds for one trace and load."""
-    trace, load, seeds = [*words, *("default", "0.95", "42-44")[len(words) :]]
+    defaults = ("default", "0.95", "42-44", ",".join(("prod", "default", *PUBLISHED)))
+    trace, load, seeds, names = [*words, *defaults[len(words) :]]
     first, last = map(int, seeds.split("-"))
-    for name in ("prod", "default", *BASELINES):
+    for name in names.split(","):
         found = [
             run_churn(trace, name, seed=seed, load=float(load)) for seed in range(first, last + 1)
         ]
         refused, allocated = np.mean(found, axis=0)
-        print(f"{trace} {load} {name:10s} rejected {refused:6.3f} % allocated {allocated:6.2f} %")
+        by_seed = " ".join(f"{each.refused_pct:.2f}" for each in found)
+        print(f"{name:14s} allocated {allocated:5.2f} % rejected {refused:5.2f} % ({by_seed})")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """The `fragmentation` policy and its cached scores match the reference."""
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -16,6 +17,7 @@ from springtide.model.device import DeviceShare, Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.overlay import Overlay
 from springtide.policies.fragmentation import NAME, FragmentationPolicy
+from springtide.policies.fragmentation.node_utility import GROUPED_ROWS_MIN
 from springtide.vendors.ascend import Ascend
 from springtide.vendors.nvidia import Nvidia
 from tests.support.builders.records import card, mig_card, node, pod
@@ -64,7 +66,7 @@ CLASSES: Sequence[PodClass] = [
 ]
 STEPS = st.lists(
     st.tuples(
-        st.sampled_from(["come", "come", "come", "leave", "fork", "revert", "break"]),
+        st.sampled_from(["come", "come", "come", "leave", "fork", "revert", "break", "add"]),
         st.integers(0, len(CLASSES) - 1),
     ),
     min_size=20,
@@ -108,6 +110,8 @@ def test_tables_score_and_rank_as_defined_after_any_changes(
             tables.candidates(CLASSES[looked_at[0]])
 
     defined = ReferencePolicy(FAMILIES, shapes_of(seen))
+    defined.weights, defined.portion = cache(defined.weights), cache(defined.portion)
+    defined.milli = cache(defined.milli)
     afresh = FragmentationPolicy(FAMILIES)
     for each in seen:
         afresh.see(each)
@@ -134,7 +138,7 @@ def perform(
     seen: list[PodClass],
     uid: str,
 ) -> None:
-    """Add or remove a pod, make a card unknown, or roll back to a mark."""
+    """Add or remove a pod, add nodes, make a card unknown, or roll back to a mark."""
     ledger, pod_class = overlay.ledger, CLASSES[which]
     match step:
         case "come":
@@ -151,6 +155,12 @@ def perform(
         case "break":
             share = DeviceShare(position=0, slots=0, is_opaque=True)
             overlay.hold(Holding(uid=uid, row=which, shares=(("NVIDIA", (share,)),)))
+        case "add":
+            # Enough identical nodes to change scarcity, and to be scored as a group.
+            cpu, memory, inventories = NODES[which % len(NODES)]
+            for number in range(GROUPED_ROWS_MIN if ledger.count < GROUPED_ROWS_MIN else 1):
+                added = node(f"n{uid}-{number}", cpu=cpu + number % 2, memory=memory)
+                overlay.add_node(added, inventories)
         case "fork":
             overlay.fork()
         case "revert" if overlay.depth:

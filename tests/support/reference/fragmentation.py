@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from math import floor
+from math import floor, log2
 
 import numpy as np
 from msgspec.structs import replace
@@ -12,7 +12,7 @@ from springtide.engine.placement.classes import PodClass
 from springtide.model.device import Device, DeviceUsage, DeviceView
 from springtide.model.ledger import Ledger
 
-STEP_MILLI = 80
+STEP_MILLI = 10
 PARTS = 16
 
 Kind = tuple[tuple[PodDeviceRequest, ...], int]
@@ -26,17 +26,9 @@ def shapes_of(seen: Sequence[PodClass]) -> list[Shape]:
     asking = [each for each in seen if each.asks]
     picked_at, due = 0, 64
     while due <= len(asking):
-        picked_at, due = due, 3 * due
+        picked_at, due = due, 2 * due
     known = asking[:picked_at]
-    counts = Counter(map(kind_of, known))
-    shapes: list[Shape] = []
-    covered = 0
-    for kind, count in sorted(counts.items(), key=lambda item: -item[1]):
-        if covered >= 0.95 * len(known):
-            break
-        covered += count
-        shapes.append((kind, count))
-    return shapes
+    return Counter(map(kind_of, known)).most_common()
 
 
 def kind_of(pod_class: PodClass) -> Kind:
@@ -62,15 +54,40 @@ class ReferencePolicy:
             for ask in pod_class.asks:
                 if ask.family == family:
                     after = self.served(devices, ask)
-            gain += self.lost(family, devices, cpu=cpu)
-            gain -= self.lost(family, after, cpu=cpu - amounts.get("cpu", 0))
+            weights = self.weights(family, ledger)
+            gain += self.lost(family, devices, weights, cpu=cpu)
+            gain -= self.lost(family, after, weights, cpu=cpu - amounts.get("cpu", 0))
         step = PARTS * STEP_MILLI * sum(weight for _, weight in self.shapes)
         return float(gain // max(step, 1))
 
-    def lost(self, family: str, devices: Placed, *, cpu: int) -> int:
+    def weights(self, family, ledger):
+        """Return each shape's size-adjusted weight and scarcity factor."""
+        views = [ledger.view(row, family) for row in range(ledger.count)]
+        devices = [device for view in views if view for device in view.inventory.devices]
+        sized, eligible = [], []
+        for (asks, _), pods in self.shapes:
+            ask = next((each for each in asks if each.family == family), None)
+            fitting = {
+                index: (device, DeviceUsage())
+                for index, device in enumerate(devices)
+                if takes(device, DeviceUsage(), self.portion(ask, device))
+            }
+            count, need = self.bounds(ask, list(fitting.values()))
+            sized.append(pods * count**0.25 / (max(need / count, 100) if fitting else 1000))
+            eligible.append(set(fitting))
+        total, useful = sum(pods for _, pods in self.shapes), len(set().union(*eligible))
+        return [
+            (
+                round(size / sum(sized) * total * 256) / 256,
+                min(2 ** round(1.5 * log2(useful / len(own))), 256) if own else 1,
+            )
+            for size, own in zip(sized, eligible, strict=True)
+        ]
+
+    def lost(self, family: str, devices: Placed, weights, *, cpu: int) -> float:
         """Return the weighted device capacity that the shapes cannot use."""
         lost = 0
-        for (asks, cpu_asked), weight in self.shapes:
+        for ((asks, cpu_asked), _), (weight, scarcity) in zip(self.shapes, weights, strict=True):
             ask = next((each for each in asks if each.family == family), None)
             offers = [
                 self.free(family, device, use)
@@ -84,7 +101,7 @@ class ReferencePolicy:
                 lasting = min(sum(offers), floor(room * np.float32(need)))
                 usable = (PARTS - 1) * sum(offers) + lasting
             everything = sum(self.free(family, device, use) for device, use in devices)
-            lost += weight * (PARTS * everything - usable)
+            lost += weight * (PARTS * everything - scarcity * usable)
         return lost
 
     def bounds(self, ask: PodDeviceRequest | None, devices: Placed) -> tuple[int, int]:

@@ -19,7 +19,7 @@ from springtide.policies.fragmentation.shapes import (
     ShapeHistogram,
 )
 from springtide.vendors.nvidia import Nvidia
-from tests.support.builders.records import cards, node, pod
+from tests.support.builders.records import card, cards, node, pod
 
 NVIDIA = Nvidia(node_policy=NAME, device_policy=NAME)
 FAMILIES = {NVIDIA.name: NVIDIA}
@@ -38,6 +38,11 @@ class Cluster:
         self.policy = FragmentationPolicy(FAMILIES)
         table = PolicyTable({NAME: self.policy}, by_default=NAME)
         self.tables = ClassTables(self.ledger, Framework(MANAGED), FAMILIES, policies=table)
+
+    def add(self, model, count=1, memory=10_000):
+        for _ in range(count):
+            inventory = Inventory("NVIDIA", (card("a", memory=memory, model=f"NVIDIA-{model}"),))
+            self.ledger.add_node(node(f"n{self.ledger.count}", cpu=8), {"NVIDIA": inventory})
 
     def expects(self, *pods: Pod) -> None:
         """Observe these pods until they form the expected workload."""
@@ -127,6 +132,52 @@ def test_pods_that_name_another_policy_are_placed_by_their_family() -> None:
     assert other == [0]
 
 
+def needs(model):
+    return pod(gpu=1, annotations={"nvidia.com/use-gputype": model})
+
+
+def test_a_flexible_pod_avoids_the_model_with_the_most_demand_per_card():
+    cluster = Cluster()
+    cluster.add("T4")
+    cluster.add("V100", 7)
+    cluster.expects(needs("T4"), needs("V100"), needs("V100"))
+
+    assert cluster.place(pod(gpu=1))[0] == 1
+
+
+def test_a_flexible_pod_avoids_the_few_cards_that_fit_large_requests():
+    cluster = Cluster()
+    cluster.add("H100", memory=80_000)
+    cluster.add("V100", 7)
+    cluster.expects(pod(gpu=1, gpumem=80_000), needs("V100"), needs("V100"))
+
+    assert cluster.place(pod(gpu=1))[0] == 1
+
+
+def test_cached_scores_follow_scarcity_as_nodes_come_and_go():
+    cluster = Cluster()
+    cluster.add("T4")
+    cluster.add("V100")
+    cluster.expects(needs("T4"), needs("V100"), needs("V100"))
+    flexible = CLASSIFY(pod(gpu=1))
+
+    before = best_fit(flexible, cluster.tables).row
+    cluster.add("V100", 6)
+    scaled_up = best_fit(flexible, cluster.tables).row
+    for _ in range(6):
+        cluster.ledger.drop_last_node()
+
+    assert (before, scaled_up, best_fit(flexible, cluster.tables).row) == (0, 1, 0)
+
+
+def test_the_policy_can_start_after_the_change_log_was_truncated():
+    cluster = Cluster(8, 64)
+    cluster.expects(pod(cpu=3, gpu=1, gpumem=10_000))
+    cluster.ledger.changes.forget(cluster.ledger.changes.position)
+
+    assert cluster.place(pod(cpu=6))[0] == 1
+
+
 def seen(shapes: ShapeHistogram, wanted: Pod, count: int) -> PodClass:
     pod_class = CLASSIFY(wanted)
     for _ in range(count):
@@ -134,26 +185,26 @@ def seen(shapes: ShapeHistogram, wanted: Pod, count: int) -> PodClass:
     return pod_class
 
 
-def test_shapes_are_picked_anew_whenever_three_times_as_many_pods_were_seen() -> None:
+def test_shapes_are_recomputed_whenever_the_pod_count_doubles() -> None:
     shapes = ShapeHistogram()
 
     versions = []
-    for _ in range(9 * FIRST_PODS):
+    for _ in range(4 * FIRST_PODS):
         seen(shapes, pod(gpu=1), 1)
         versions.append(shapes.version)
 
     picked = [versions.index(version) + 1 for version in (1, 2, 3)]
-    assert picked == [FIRST_PODS, 3 * FIRST_PODS, 9 * FIRST_PODS]
+    assert picked == [FIRST_PODS, 2 * FIRST_PODS, 4 * FIRST_PODS]
 
 
-def test_rare_pods_are_no_shape_and_memory_parts_none() -> None:
+def test_rare_shapes_count_and_host_memory_does_not_split_shapes() -> None:
     shapes = ShapeHistogram()
 
     seen(shapes, pod(gpu=1, gpumem=1), 2)
     seen(shapes, pod(cpu=1, memory="1Gi", gpu=1), 30)
     seen(shapes, pod(cpu=1, memory="3Gi", gpu=1), 32)
 
-    assert [(each.cpu_milli, each.weight) for each in shapes.picked] == [(1000, 62)]
+    assert [(each.cpu_milli, each.weight) for each in shapes.picked] == [(1000, 62), (1, 2)]
 
 
 def test_pods_without_devices_count_for_nothing() -> None:

@@ -93,10 +93,10 @@ class DeviceStateTable:
     def after(self, codes: Int32, ask: PodDeviceRequest) -> Int32:
         """Return each device's state after allocation, unchanged if it does not fit."""
         known = self._after.get(ask)
-        if known is None or len(known) < len(self):
+        if known is None or len(known) < len(self._values):
             known = self._longer(ask, known)
         found = known.take(codes)
-        if found.min(initial=NO_DEVICE) == _UNKNOWN:
+        if np.count_nonzero(found == _UNKNOWN):
             for code in sorted_unique(codes[found == _UNKNOWN].ravel()).tolist():
                 known[code] = self._once_served(code, ask)
             found = known.take(codes)

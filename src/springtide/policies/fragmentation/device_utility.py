@@ -62,10 +62,10 @@ class DeviceUtility:
     def learn(self) -> None:
         """Evaluate the states added since the last call."""
         states = self.states
-        if self._described == len(states):
-            return
         for kind in range(len(self._has_cores), len(states.kinds)):
             self._add_kind(kind)
+        if self._described == len(states):
+            return
         new_states = states.known.values[self._described :]
         self._described = len(states)
         if len(states) > len(self._spoilt):
@@ -79,7 +79,7 @@ class DeviceUtility:
         if known is None or len(known) < len(self.states):
             known = self._longer(ask, known)
         found = known.take(codes)
-        if found.min(initial=UNUSABLE_RANK) == _UNKNOWN:
+        if np.count_nonzero(found == _UNKNOWN):
             missing = sorted_unique(codes[found == _UNKNOWN].ravel())
             known[missing] = self._ranked(missing, self.states.after(missing, ask))
             found = known.take(codes)
@@ -129,6 +129,13 @@ class DeviceUtility:
             self._bounds = _MixTable(counts), _MixTable(needs)
         counts_bound, needs_bound = self._bounds
         return counts_bound.of(mix, rows), needs_bound.of(mix, rows)
+
+    def on_idle_devices(self, kinds: int) -> tuple[Bool, Float32, Float32]:
+        """Return [kinds, shapes] arrays: whether a shape fits, its device count and its amount."""
+        devices = self.states.kinds.values[:kinds]
+        memory, cores = np.array([(each.memory_mib, each.cores) for each in devices]).T[:, :, None]
+        fits = self._can[:kinds] & (self._memory[:kinds] <= memory) & (self._cores[:kinds] <= cores)
+        return fits, self._counts[:kinds], self._needs[:kinds]
 
     def _portion(self, ask: object, kind: int) -> DevicePortion | None:
         states = self.states

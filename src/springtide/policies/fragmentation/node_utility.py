@@ -6,7 +6,7 @@ lost: CPU for 2.5 pods reaches 2.5 times a pod's device request. The fraction is
 under churn, nodes saved for pods that never arrive stay idle. Host memory is ignored for the same
 reason.
 
-All amounts are integers below 2^53, so sums do not depend on the order or number of rows.
+All products are exact in double precision, so sums do not depend on the order or number of rows.
 """
 
 from typing import Final
@@ -22,6 +22,7 @@ from springtide.model.ledger import Ledger
 from springtide.policies.fragmentation.device_states import NO_DEVICE
 from springtide.policies.fragmentation.device_utility import DeviceUtility, Float32
 from springtide.policies.fragmentation.shapes import RequestShape
+from springtide.policies.fragmentation.weights import shape_weights
 
 CPU_INDEX: Final = 1
 """The fixed index of CPU in a ledger's resource columns."""
@@ -31,6 +32,8 @@ PARTS: Final = 16
 One part accounts for capacity stranded by CPU. With none, long-running pods pack worse; with four,
 a cluster with churn rejects several times as much demand.
 """
+GROUPED_ROWS_MIN: Final = 32
+"""From this many rows on, finding the identical idle nodes is cheaper than scoring them all."""
 
 
 class NodeUtility:
@@ -43,15 +46,26 @@ class NodeUtility:
         self._position = 0
         self._codes: Int32 = np.zeros((len(ledger.born), 1), np.int32)
         self._mix: Int32 = np.zeros(len(ledger.born), np.int32)
+        self._kinds: Int32 = np.zeros_like(self._codes)
+        # Idle rows with the same hardware share a group. Every other row has its own.
+        self._groups: Int64 = np.zeros(len(ledger.born), np.int64)
         self.see_as(useful, shapes)
 
     def see_as(self, useful: DeviceUtility, shapes: tuple[RequestShape, ...]) -> None:
         """Re-evaluate all nodes for a new set of shapes."""
         self._useful = useful
         self._cpu: Float32 = np.array([each.cpu_milli for each in shapes], np.float32)
-        whole = np.array([-PARTS * useful.weight], np.float64)
-        self._weights = np.concatenate([useful.weights, (PARTS - 1) * useful.weights, whole])
         self._amounts: Float32 = useful.amounts.take(self._codes, axis=0).sum(axis=1)
+        self.weights = self._weigh()
+
+    def _weigh(self) -> Float64:
+        """Return the weight of each column of `amounts`, for the ledger's current devices."""
+        self._count = self._ledger.count
+        supply = np.bincount(self._kinds[: self._count].ravel(), minlength=1)
+        supply[NO_DEVICE] = 0
+        weights, scarcity = shape_weights(self._useful, supply)
+        scaled = weights * scarcity
+        return np.concatenate([scaled, (PARTS - 1) * scaled, [-PARTS * weights.sum()]])
 
     def follow(self, columns: DeviceColumns) -> None:
         """Apply the ledger's changes since the last call."""
@@ -61,33 +75,49 @@ class NodeUtility:
             return
         if len(self._codes) < len(ledger.born) or self._codes.shape[1] < columns.width:
             self._grow(len(ledger.born), columns.width)
-        rows = ledger.changes.since(seen)
-        if rows[-1] >= ledger.count:
-            rows = rows[rows < ledger.count]
-        if not len(rows):
-            return
-        codes = np.array([self._codes_of(columns, row) for row in rows.tolist()], np.int32)
-        self._codes[rows] = codes
-        useful = self._useful
-        useful.learn()
-        self._amounts[rows] = useful.amounts.take(codes, axis=0).sum(axis=1)
+        is_logged = seen >= ledger.changes.start
+        changed = ledger.changes.since(seen).tolist() if is_logged else range(ledger.count)
+        rows = [row for row in changed if row < ledger.count]
+        for row in rows:
+            self._read_row(columns, row, is_new=ledger.last_born >= seen)
+        self._useful.learn()
+        amounts = self._useful.amounts
+        for row in rows:
+            np.add.reduce(amounts.take(self._codes[row], axis=0), out=self._amounts[row])
+        if ledger.last_born >= seen or ledger.count != self._count:
+            self.weights = self._weigh()
 
     def _grow(self, rows: int, width: int) -> None:
         self._codes = grow_array(grow_array(self._codes, rows), width, axis=1)
+        self._kinds = grow_array(grow_array(self._kinds, rows), width, axis=1)
+        self._groups = grow_array(self._groups, rows)
         self._mix = grow_array(self._mix, rows)
         self._amounts = grow_array(self._amounts, rows)
 
-    def _codes_of(self, columns: DeviceColumns, row: int) -> list[int]:
-        """Return the states of a row's devices, padded to the column width."""
+    def _read_row(self, columns: DeviceColumns, row: int, *, is_new: bool) -> None:
+        """Update a row's device states, and its hardware if the node may be new."""
         states, inventory = self._useful.states, columns.inventory_at(row)
-        kinds, self._mix[row] = ((), 0) if inventory is None else states.kinds_in(inventory)
-        memory_mib, cores, slots, opaque = columns.used[:, row].tolist()
+        kinds, mix = ((), 0) if inventory is None else states.kinds_in(inventory)
+        padding = [NO_DEVICE] * (columns.width - len(kinds))
+        if is_new:
+            self._kinds[row], self._mix[row] = [*kinds, *padding], mix
+        memory_mib, cores, slots, opaque = used = columns.used[:, row].tolist()
         code = states.code
         codes = [
             NO_DEVICE if opaque[cell] else code((kind, slots[cell], memory_mib[cell], cores[cell]))
             for cell, kind in enumerate(kinds)
         ]
-        return codes + [NO_DEVICE] * (columns.width - len(codes))
+        self._codes[row] = codes + padding
+        self._groups[row] = -1 - row if any(map(any, used)) else 1 + columns.kind[row]
+
+    def evaluate(self, rows: Rows, ask: PodDeviceRequest | None, free: Float32) -> Float64:
+        """Return `gained` for placing a request on each row, scoring identical idle nodes once."""
+        if len(rows) < GROUPED_ROWS_MIN:
+            return self.gained(self.amounts(rows, ask), rows, free)
+        keys = self._groups.take(rows) << 32 | free[0].view(np.uint32)
+        _, first, inverse = np.unique(keys, return_index=True, return_inverse=True)
+        rows = rows.take(first)
+        return self.gained(self.amounts(rows, ask), rows, free[:, first]).take(inverse)
 
     def amounts(self, rows: Rows, ask: PodDeviceRequest | None) -> Float32:
         """Return node amounts before [0] and after [1] allocating the best devices."""
@@ -138,7 +168,7 @@ class NodeUtility:
         np.floor(cpu_limit, out=cpu_limit)
         usable *= is_enough
         np.minimum(cpu_limit, usable, out=lasting)
-        gained: Float64 = np.dot(amounts[1] - amounts[0], self._weights)
+        gained: Float64 = np.dot(amounts[1] - amounts[0], self.weights)
         return gained
 
 

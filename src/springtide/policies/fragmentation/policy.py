@@ -22,11 +22,11 @@ from springtide.policies.fragmentation.node_utility import (
 from springtide.policies.fragmentation.shapes import ShapeHistogram
 
 NAME: Final = "fragmentation"
-STEP_MILLI: Final = 80
+STEP_MILLI: Final = 10
 """Score granularity. Ties go to the first node, which fills nodes one at a time.
 
-A finer step packs pods with GPU model constraints worse; a coarser one leaves fewer whole nodes for
-multi-GPU pods. Tuned on the public trace, with other seeds than the reported results.
+A coarser step leaves fewer whole nodes for multi-GPU pods. Tuned on the public trace, with other
+seeds than the reported results.
 """
 STATES_MAX: Final = 16_384
 CLASSES_MAX: Final = 4_096
@@ -46,11 +46,17 @@ class FragmentationPolicy:
         self._classes: dict[PodClass, tuple[dict[str, PodDeviceRequest], Int64]] = {}
         self._ranked: dict[tuple[PodDeviceRequest, tuple[int, ...]], Ranks] = {}
         self._seen_as = -1
+        self._nodes_seen = (-1, -1)
+        self._weights: dict[str, bytes] = {}
+        self._reweighted = 0
 
     @property
     def version(self) -> int:
-        """Return a counter that changes when the common shapes are recomputed."""
-        return self._shapes.version
+        """Return a counter that changes with the common shapes or the scarcity of devices."""
+        ledger = self._ledger
+        if ledger is not None and self._nodes_seen != (ledger.last_born, ledger.count):
+            self._follow(ledger)
+        return self._shapes.version + self._reweighted
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
         """Record pending or scheduled pods; call once per pod, before placing it."""
@@ -58,14 +64,14 @@ class FragmentationPolicy:
 
     def scores(self, pod_class: PodClass, ledger: Ledger, rows: Rows) -> Float32:
         """Score feasible rows for a pod class; higher is better."""
+        if not self._shapes.picked:
+            return np.zeros(len(rows), np.float32)
         self._follow(ledger)
         requests, taken = self._read(pod_class)
         free = free_cpu_before_after(ledger, rows, taken)
         gain: Float64 = np.zeros(len(rows))
         for family, node_utility in self._worths.items():
-            gain += node_utility.gained(
-                node_utility.amounts(rows, requests.get(family)), rows, free
-            )
+            gain += node_utility.evaluate(rows, requests.get(family), free)
         scores: Float32 = (gain // self._step).astype(np.float32)
         return scores
 
@@ -112,6 +118,11 @@ class FragmentationPolicy:
                     utility, self._shapes.picked, ledger
                 )
             node_utility.follow(columns)
+            weights = node_utility.weights.tobytes()
+            if self._weights.setdefault(family, weights) != weights:
+                self._weights[family] = weights
+                self._reweighted += 1
+        self._nodes_seen = ledger.last_born, ledger.count
 
     def _useful_of(self, family: str) -> DeviceUtility:
         utility = self._useful.get(family)
@@ -122,7 +133,8 @@ class FragmentationPolicy:
 
     def _forget(self) -> None:
         """Drop stale caches, and reset a family's states if there are too many."""
-        for name, states in self._states.items():
+        for name in tuple(self._useful):
+            states = self._states[name]
             if len(states) > STATES_MAX and len(states) > 2 * self._devices(name):
                 self._states[name] = DeviceStateTable(self._families[name])
                 self._useful.pop(name, None)
@@ -131,6 +143,7 @@ class FragmentationPolicy:
         if self._seen_as != self._shapes.version:
             self._seen_as = self._shapes.version
             self._useful.clear()
+            self._weights.clear()
             self._ranked.clear()
             for name, node_utility in self._worths.items():
                 node_utility.see_as(self._useful_of(name), self._shapes.picked)

@@ -1,7 +1,7 @@
 """Online histogram of pod request shapes.
 
-The most common shapes are recomputed whenever the pod count has tripled, so they reflect at least a
-third of all pods and cached scores are rarely invalidated. Counts are halved at `SEEN_MAX`, so old
+The most common shapes are recomputed whenever the pod count has doubled, so they reflect at least
+half of all pods and cached scores are rarely invalidated. Counts are halved at `SEEN_MAX`, so old
 workloads decay. Pods without device requests are ignored.
 """
 
@@ -17,7 +17,8 @@ FIRST_PODS: Final = 64
 SEEN_MAX: Final = 65_536
 KINDS_MAX: Final = 4_096
 SHAPES_MAX: Final = 128
-COVERED_PCT: Final = 95
+COVERED_PCT: Final = 100
+"""Rare shapes count too: they include the multi-device pods, which are the hardest to place."""
 
 
 class RequestShape(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,7 +61,7 @@ class ShapeHistogram:
         self._counts[kind] = self._counts.get(kind, 0) + count
         self._seen += count
         self._since += count
-        if self._since >= max(FIRST_PODS, 2 * (self._seen - self._since)):
+        if self._since >= max(FIRST_PODS, self._seen - self._since):
             self._pick()
         if self._seen >= SEEN_MAX or len(self._counts) > KINDS_MAX:
             self._forget()
