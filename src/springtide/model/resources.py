@@ -41,4 +41,7 @@ def amount_list(resources: Resources) -> AmountList:
 
 def lookup(resources: Resources, name: str) -> Quantity | None:
     """Return the quantity under this name, or None if the name is absent."""
-    return next((quantity for key, quantity in resources if key == name), None)
+    for key, quantity in resources:
+        if key == name:
+            return quantity
+    return None

@@ -6,6 +6,7 @@ syntax error or an invalid Springtide document raises an error with file, line a
 """
 
 import re
+from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -68,6 +69,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     budgets: tuple[DisruptionBudget, ...] = ()
     quotas: tuple[NamespaceQuota, ...] = ()
     pod_groups: tuple[PodGroup, ...] = ()
+    priority_classes: tuple[tuple[str, int], ...] = ()
     queues: tuple[Queue, ...] = ()
     groups: tuple[NodeGroup, ...] = ()
     pool_objects: tuple[pool_kinds.PoolObject, ...] = ()
@@ -145,6 +147,7 @@ class _InputDecoder:
             budgets=tuple(objects.budgets.values()),
             quotas=tuple(objects.quotas.values()),
             pod_groups=objects.pod_groups,
+            priority_classes=objects.priorities,
             queues=tuple(objects.queues.values()),
             groups=tuple(custom.groups.values()),
             pool_objects=tuple(self._pool_objects),
@@ -176,7 +179,9 @@ class _InputDecoder:
             self._route(data, origin)
             return
         if listed.kind.endswith("List"):
-            self._objects.add_list(listed, origin.label, data)
+            items = deque(listed.items)
+            del listed
+            self._objects.drain_items(items, origin.label, data)
         else:
             self._route(data, origin)
 

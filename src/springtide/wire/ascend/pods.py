@@ -65,6 +65,9 @@ def pod_annotations(
         written["distributed-job"] = str(job.is_distributed).lower()
     if npu is None or grant is None:
         return written
+    # A pod copied from one that ran would seem to hold its old chips, leaving the new ones free.
+    if keys.REAL_CHIPS_ANNOTATION in task.pod.annotations:
+        written[keys.REAL_CHIPS_ANNOTATION] = ""
     if assignment.block >= 0 and npu.resource != ASCEND_950:
         written |= {"super-pod-rank": str(assignment.block), "super-pod-id": str(npu.super_pod)}
     if job.resource == NPU_CORE:
@@ -81,9 +84,13 @@ def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> d
         written[_SHARING] = quota.policy
     # For other pods the device plugin writes these after it has mounted the chips.
     is_whole_node = not quota and chip_mask(grant.chips) == npu.chips
-    if (is_whole_node or _OPERATOR_LABEL in pod.labels) and (devices := base_devices(node)):
-        if not quota:
-            written[keys.REAL_CHIPS_ANNOTATION] = format_chips(npu.resource, grant.chips)
+    # It skips a pod that already has the key, even with an empty value.
+    is_copy = keys.REAL_CHIPS_ANNOTATION in pod.annotations
+    is_written = is_whole_node or is_copy or _OPERATOR_LABEL in pod.labels
+    devices = base_devices(node) if is_written else {}
+    if (devices or is_copy) and not quota:
+        written[keys.REAL_CHIPS_ANNOTATION] = format_chips(npu.resource, grant.chips)
+    if devices:
         configuration = {
             "pod_name": pod.name,
             "server_id": pod.uid,
