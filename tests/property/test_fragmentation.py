@@ -128,6 +128,12 @@ def test_tables_score_and_rank_as_defined_after_any_changes(
                 assert policy.ranks(ask, view) == defined.ranks(ask, view)
 
 
+def add_nodes(overlay, uid, cpu, memory, inventories):
+    """Add enough similar nodes to change scarcity, and to be scored in groups."""
+    for number in range(GROUPED_ROWS_MIN if overlay.ledger.count < GROUPED_ROWS_MIN else 1):
+        overlay.add_node(node(f"n{uid}-{number}", cpu=cpu + number % 2, memory=memory), inventories)
+
+
 def perform(
     step: str,
     which: int,
@@ -156,14 +162,8 @@ def perform(
             share = DeviceShare(position=0, slots=0, is_opaque=True)
             overlay.hold(Holding(uid=uid, row=which, shares=(("NVIDIA", (share,)),)))
         case "add":
-            # Enough identical nodes to change scarcity, and to be scored as a group.
-            cpu, memory, inventories = NODES[which % len(NODES)]
-            for number in range(GROUPED_ROWS_MIN if ledger.count < GROUPED_ROWS_MIN else 1):
-                added = node(f"n{uid}-{number}", cpu=cpu + number % 2, memory=memory)
-                overlay.add_node(added, inventories)
+            add_nodes(overlay, uid, *NODES[which % len(NODES)])
         case "fork":
             overlay.fork()
         case "revert" if overlay.depth:
             overlay.revert()
-        case _:
-            pass
