@@ -84,6 +84,9 @@ class Driver:
 
     def launch(self, count):
         self.call("increase_size", count)
+        eventually(self.running, lambda found: len(found) == count)
+        # A MachinePool cannot scale down until each of its instances has a Machine.
+        eventually(self.group, lambda found: found.group.min_size == 0)
         return eventually(self.running, lambda found: len(found) == count)
 
 

@@ -82,7 +82,10 @@ def test_folders_with_longer_names_and_other_domains_are_others(play: ScenarioRu
         async with watching(site, store) as heard:
             for number, folder in enumerate((ROOMS, SIBLING, other)):
                 await store.put_value(ValueKey(folder, "a"), str(number))
-            told = await heard.settles(ValuesRead, lambda read: bool(texts(read, other)))
+            # Each folder has its own watch, so they can arrive in any order.
+            told = await heard.settles(
+                ValuesRead, lambda read: all(texts(read, each) for each in (ROOMS, SIBLING, other))
+            )
 
             assert [texts(told, each) for each in (ROOMS, SIBLING, other)] == [
                 {"a": "0"},
