@@ -149,7 +149,7 @@ def test_the_commands_show_and_order_what_the_member_does(place: SharedBackends)
         away = run("status", "--url=http://127.0.0.1:9")
 
         assert shown.returncode == 0
-        for word in ("Target yes", "Ready yes", "leads", "rooms", other.name):
+        for word in ("Target yes", "Ready yes", "leader", "rooms", other.name):
             assert word in shown.stdout
         assert (refused.returncode, ordered.returncode, away.returncode) == (1, 0, 3)
         assert leader.name in refused.stderr
