@@ -143,7 +143,6 @@ def test_every_key_that_planning_refers_to_is_allowed():
         "engine/templates",
         "engine/simulation",
         "apps/groups",
-        "wire/ascend",
         "wire/hami",
     )
     keys = {

@@ -50,26 +50,24 @@ _KEY_PARTS: Final = word_set("""
     kops kserve kubeflow kubernetes kunlunxin leaderworkerset metax mindxdl mthreads nvidia org ray
     serving sh sigs springtide tech trainer vastaitech volcano x
 
-    accelerator agent agentpool aicorequota allocate allocated allocations alpha app apps arch
-    ascend ascendreal assigned attachable autoscaler aware batch beta bi bind biren bound by
-    capacity capacitytype category chip chip1softsharedev class clients cloudprovider cluster
-    completed completion component compute config control controller cordon core cores count cpu
-    criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum dcutype
+    accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend assigned
+    attachable autoscaler aware batch beta bi bind biren bound by capacity capacitytype category
+    class clients cloudprovider cluster completed component compute config control controller cordon
+    core cores count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum dcutype
     deletioncandidateofclusterautoscaler device deviceclass devices disabled disk disrupt disrupted
-    disruption do domain down driver drs ds dsmlu ebs enable ephemeral evict failure family fluentd
-    gang gaudi gcu generation gpu gpucores gpumem gputype gpuuuid group handshake hash hbmquota hint
-    hostname hugepages hypervisor id ignore impending index inferenceservice instance instancegroup
-    job kubescheduler kunlun limits local lock losses major manufacturer master max me member memory
-    metadata mig min minavailable minor mirror mismatch mlu mode mr mutex name namespace network
-    neuron neuroncore no node nodegroup nodepool nodes nodewithimpairedvolumes not nouse npu num
-    numa number of ome os out path per percentage phase pid placement plane pod pods policy
-    predicate present pressure priority product profile provisioned provisioner pv qos ready recover
-    region register release replica replicas request requests resource restriction revision role
-    safe scale schedule scheduler scheduling score scores scoring selected service sgpu shared
-    shutdown simulated size smlu softsharedev source spec spot startup statefulset status storage
-    taint task template termination tier time to tobedeletedbyclusterautoscaler topology tpu type
-    uid unavailable uninitialized unreachable unregistered unschedulable use uuid va vastai vcore
-    version vgcu vgpu vmem vmemory vmlu vnpu volume volumes vxpu webhook weights xe xpu zone
+    disruption do domain down driver drs ds dsmlu ebs ephemeral evict failure family fluentd gang
+    gaudi gcu generation gpu gpucores gpumem gputype gpuuuid group handshake hash hint hostname
+    hugepages hypervisor id ignore impending index instance instancegroup job kubescheduler kunlun
+    limits local lock losses major manufacturer master max me member memory metadata mig min minor
+    mirror mismatch mlu mode mr mutex name namespace network neuron neuroncore no node nodegroup
+    nodepool nodes nodewithimpairedvolumes not nouse npu num numa number of os out per percentage
+    phase pid placement plane pod pods policy predicate present pressure priority product profile
+    provisioned provisioner pv qos ready region register release replica replicas request requests
+    resource restriction revision role safe scale scheduler scheduling score scores scoring selected
+    service sgpu shared shutdown simulated size smlu source spec spot startup statefulset status
+    storage taint task template termination tier time to tobedeletedbyclusterautoscaler topology tpu
+    type uid unavailable uninitialized unreachable unregistered unschedulable use uuid va vastai
+    vcore version vgcu vgpu vmem vmemory vmlu vnpu volume volumes vxpu webhook weights xe xpu zone
 """)
 """Organizations, then the other parts of public label keys, resource names and API groups."""
 
