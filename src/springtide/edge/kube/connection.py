@@ -34,6 +34,7 @@ from springtide.edge.kube.kubeconfig import Kubeconfig, load_kubeconfig
 from springtide.edge.kube.pool import new_pool
 from springtide.edge.kube.proxies import proxy_from_environment
 from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
+from springtide.edge.kube.write_pool import ConnectError
 
 RESPONSE_BYTES_MAX: Final = 1 << 30
 REQUEST_TIMEOUT_S: Final = 30.0
@@ -53,6 +54,9 @@ _STATIC_CREDENTIALS: Final = (
     "client-certificate-data",
 )
 _UNAUTHORIZED: Final = 401
+_WRITES: Final = ("POST", "PATCH")
+_NOT_PROCESSED: Final = (307, 308, _UNAUTHORIZED)
+"""Such a write is repeated on the general path, which follows redirects and renews credentials."""
 # The client raises these for an invalid kubeconfig.
 _CONFIG_ERRORS: Final = (config.ConfigException, ValueError, TypeError, KeyError, OSError)
 
@@ -124,6 +128,10 @@ class KubeConnection:
         """Return the response, whatever its status. Raises `ClusterError`."""
         with self._translated(), self._tearing():
             async with asyncio.timeout(self._timeout_s):
+                if request.method in _WRITES and (writes := self._pool.writes):
+                    written = await writes.send(request.method, *await self._encode(request))
+                    if written.status not in _NOT_PROCESSED:
+                        return written
                 response = await self._opened(request)
                 body = await self._body(response)
         retry_after = response.headers.get("Retry-After", "")
@@ -152,6 +160,11 @@ class KubeConnection:
         return response
 
     async def _response(self, request: ApiRequest) -> aiohttp.ClientResponse:
+        target, headers, body = await self._encode(request)
+        return await self._pool.open(request.method, self.server + target, headers, body or None)
+
+    async def _encode(self, request: ApiRequest) -> tuple[str, dict[str, str], bytes]:
+        """Return the path with its query, the headers and the body."""
         settings = self._api.configuration
         headers = {
             "Accept": JSON,
@@ -162,11 +175,10 @@ class KubeConnection:
         # This also reloads an expired service account token.
         if token := await settings.get_api_key_with_prefix(_SCHEME, alias="authorization"):
             headers["authorization"] = token
-        url = settings.host + request.path
+        target = request.path
         if request.query:
-            url += "?" + urlencode(request.query, safe="/", quote_via=quote)
-        body = None if request.body is None else msgspec.json.encode(request.body)
-        return await self._pool.open(request.method, url, headers, body)
+            target += "?" + urlencode(request.query, safe="/", quote_via=quote)
+        return target, headers, b"" if request.body is None else msgspec.json.encode(request.body)
 
     async def _is_renewed(self, started_s: float) -> bool:
         """Refresh credentials unless a concurrent request did; return whether they changed."""
@@ -217,12 +229,12 @@ class KubeConnection:
 
     @contextmanager
     def _translated(self) -> Iterator[None]:
-        """Translate aiohttp's exceptions to `ClusterError`."""
+        """Translate transport exceptions to `ClusterError`."""
         try:
             yield
         except TimeoutError as error:
             raise ClusterTimeoutError(self._late()) from error
-        except aiohttp.ClientConnectorError as error:
+        except (aiohttp.ClientConnectorError, ConnectError) as error:
             raise ClusterUnreachableError(self._apart(str(error))) from error
         except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError, OSError) as error:
             raise ConnectionLostError(self._apart(f"the connection was lost: {error}")) from error

@@ -9,6 +9,7 @@ from kubernetes.aio.client import Configuration
 from kubernetes.aio.client.rest import RESTClientObject
 
 from springtide.edge.cluster.errors import ClusterUnreachableError, KubeconfigError
+from springtide.edge.kube.write_pool import WritePool
 
 _NO_TIMEOUT: Final = aiohttp.ClientTimeout()
 _SOCKS_PORT: Final = 1080
@@ -33,7 +34,24 @@ def new_pool(settings: Configuration) -> "ConnectionPool":
 
 
 class ConnectionPool(RESTClientObject):
-    """Sends encoded requests. The caller sets the timeouts."""
+    """Sends encoded requests. The caller sets the timeouts.
+
+    `writes` is None behind a proxy, or if the server URL contains credentials.
+    """
+
+    def __init__(self, settings: Configuration) -> None:
+        super().__init__(settings)
+        self.writes: WritePool | None = None
+        if not settings.proxy and "@" not in settings.host:
+            name = settings.tls_server_name or ""
+            self.writes = WritePool(
+                settings.host, self.ssl_context, server_name=name, size=self.maxsize
+            )
+
+    async def close(self) -> None:
+        if self.writes is not None:
+            self.writes.close()
+        await super().close()
 
     async def open(
         self, method: str, url: str, headers: dict[str, str], body: bytes | None

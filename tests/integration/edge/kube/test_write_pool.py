@@ -1,0 +1,174 @@
+"""POST and PATCH requests against a server that sends scripted bytes."""
+
+import asyncio
+from contextlib import asynccontextmanager, suppress
+
+import pytest
+import uvloop
+
+from springtide.edge.cluster import (
+    ClusterTimeoutError,
+    ClusterUnreachableError,
+    ConnectionLostError,
+)
+from springtide.edge.kube import ConnectionOptions, connect, write_pool
+from springtide.edge.kube.transport import ApiRequest, ApiResponse
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.harness.ports import free_port
+
+OK = b"HTTP/1.1 201 Created\r\nContent-Length: 2\r\n\r\n{}"
+CLOSE = b"<close>"
+"""At the end of a reply: close the connection."""
+CREATED = ApiResponse(status=201, body=b"{}")
+WRITE = ApiRequest(method="POST", path="/api/v1/events", body={"a": "ü"})
+
+
+@pytest.fixture(params=[asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+def run(request):
+    return request.param
+
+
+@asynccontextmanager
+async def scripted(tmp_path, *replies, prefix="", timeout_s=10.0):
+    """Yield a client, and the requests received with the number of their connection."""
+    pending, received, writers = list(replies), [], []
+
+    async def handle(reader, writer):
+        writers.append(writer)
+        with suppress(asyncio.IncompleteReadError, ConnectionError):
+            while not writer.is_closing():
+                head = await reader.readuntil(b"\r\n\r\n")
+                length = int(head.lower().partition(b"content-length:")[2].split()[0])
+                received.append((writers.index(writer), head + await reader.readexactly(length)))
+                reply = pending.pop(0)
+                writer.write(reply.removesuffix(CLOSE))
+                if reply.endswith(CLOSE):
+                    writer.close()
+
+    async with await asyncio.start_server(handle, "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}{prefix}"
+        path = kubeconfig(tmp_path / "config", url)
+        try:
+            async with await connect(
+                ConnectionOptions(kubeconfig=path, timeout_s=timeout_s)
+            ) as client:
+                yield client, received
+        finally:
+            for each in writers:
+                each.close()
+
+
+@pytest.mark.parametrize(
+    ("reply", "response", "next_connection"),
+    [
+        (OK, CREATED, 0),
+        (b"HTTP/1.1 100 Continue\r\n\r\n" + OK, CREATED, 0),
+        (
+            b"HTTP/1.1 201 Created\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n",
+            CREATED,
+            0,
+        ),
+        (b"HTTP/1.1 204 No Content\r\n\r\n", ApiResponse(status=204, body=b""), 0),
+        (
+            b"HTTP/1.1 429 Busy\r\nRETRY-AFTER: 7\r\nContent-Length: 0\r\n\r\n",
+            ApiResponse(status=429, body=b"", retry_after="7"),
+            0,
+        ),
+        (b"HTTP/1.1 201 Created\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", CREATED, 1),
+        (b"HTTP/1.0 201 Created\r\n\r\n{}" + CLOSE, CREATED, 1),
+        (OK + b"HTTP/1.1 408 Timeout\r\nContent-Length: 0\r\n\r\n", CREATED, 1),
+    ],
+)
+def test_responses_are_framed_and_connections_reused(
+    run, tmp_path, reply, response, next_connection
+):
+    async def play():
+        async with scripted(tmp_path, reply, OK) as (client, received):
+            assert [await client.send(WRITE) for _ in range(2)] == [response, CREATED]
+            assert [number for number, _ in received] == [0, next_connection]
+
+    run(play())
+
+
+@pytest.mark.parametrize(
+    ("reply", "error", "message"),
+    [
+        (CLOSE, ConnectionLostError, "the server closed it"),
+        (OK[:-1] + CLOSE, ConnectionLostError, "the server closed it"),
+        (b"SSH-2.0-OpenSSH\r\n", ConnectionLostError, "not valid HTTP"),
+        (b"HTTP/1.1 200 OK\r\n\r\n" + b"x" * 2000, ConnectionLostError, "larger than"),
+        (OK[:-1], ClusterTimeoutError, "within 1 s"),
+    ],
+)
+def test_a_failed_write_is_not_repeated_and_its_connection_is_dropped(
+    run, tmp_path, monkeypatch, reply, error, message
+):
+    monkeypatch.setattr(write_pool, "RESPONSE_BYTES_MAX", 1000)
+
+    async def play():
+        async with scripted(tmp_path, reply, OK, timeout_s=1) as (client, received):
+            with pytest.raises(error, match=message):
+                await client.send(WRITE)
+            assert await client.send(WRITE) == CREATED
+            assert [number for number, _ in received] == [0, 1]
+
+    run(play())
+
+
+def test_an_idle_connection_expires(run, tmp_path, monkeypatch):
+    monkeypatch.setattr(write_pool, "IDLE_S_MAX", -1)
+
+    async def play():
+        async with scripted(tmp_path, OK, OK) as (client, received):
+            assert [await client.send(WRITE) for _ in range(2)] == [CREATED, CREATED]
+            assert [number for number, _ in received] == [0, 1]
+
+    run(play())
+
+
+def test_reconnecting_fails_a_write_in_flight(run, tmp_path):
+    async def play():
+        async with scripted(tmp_path, b"", OK) as (client, received):
+            stuck = asyncio.create_task(client.send(WRITE))
+            while not received:
+                await asyncio.sleep(0.01)
+            await client.reconnect()
+            with pytest.raises(ConnectionLostError):
+                await stuck
+            assert await client.send(WRITE) == CREATED
+
+    run(play())
+
+
+def test_a_redirect_is_followed(run, tmp_path):
+    moved = b"HTTP/1.1 307 Moved\r\nLocation: /there\r\nContent-Length: 0\r\n\r\n"
+
+    async def play():
+        async with scripted(tmp_path, moved, moved, OK) as (client, received):
+            assert await client.send(WRITE) == CREATED
+            assert received[-1][1].startswith(b"POST /there ")
+
+    run(play())
+
+
+def test_the_target_keeps_the_servers_prefix_and_stays_on_one_line(run, tmp_path):
+    async def play():
+        async with scripted(tmp_path, OK, prefix="/k8s/clusters/c-1") as (client, received):
+            await client.send(ApiRequest(method="POST", path="/a b\r\nX: y", query=[("q", "1 2")]))
+            with pytest.raises(ValueError, match="control characters"):
+                await client.send(ApiRequest(method="POST", path="/", headers={"A": "b\r\nX: y"}))
+            ((_, text),) = received
+            assert text.startswith(b"POST /k8s/clusters/c-1/a%20b%0D%0AX:%20y?q=1%202 HTTP/1.1\r\n")
+
+    run(play())
+
+
+def test_a_closed_port_is_unreachable_rather_than_a_lost_write(run, tmp_path):
+    async def play():
+        path = kubeconfig(tmp_path / "config", f"http://127.0.0.1:{free_port()}")
+        async with await connect(ConnectionOptions(kubeconfig=path)) as client:
+            with pytest.raises(ClusterUnreachableError, match="Cannot connect") as caught:
+                await client.send(WRITE)
+        assert not isinstance(caught.value, ConnectionLostError)
+
+    run(play())
