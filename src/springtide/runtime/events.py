@@ -6,16 +6,17 @@ causes a new event.
 """
 
 import asyncio
+import time
 from collections import OrderedDict
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from datetime import UTC, datetime
 from typing import Final
 
 import msgspec
 
 from springtide.base.clock import WallClock
 from springtide.edge.cluster import AlreadyExistsError, Cluster
+from springtide.edge.timeouts import SharedTimeout
 from springtide.model.event import KubeEvent, ObjectReference, RecordEvent
 
 QUIET_S: Final = 60.0
@@ -95,7 +96,7 @@ class EventAggregator:
 
 
 def _timestamp(now_s: float) -> str:
-    return datetime.fromtimestamp(now_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now_s))
 
 
 class EventRecorder:
@@ -114,8 +115,8 @@ class EventRecorder:
         pending = self._occurrences.note(event, now_s=self._wall_clock.unix_s())
         if pending is None:
             return
-        with suppress(TimeoutError):
-            async with asyncio.timeout(WAIT_S):
+        if not self.quiet.is_set():
+            with suppress(TimeoutError), SharedTimeout(WAIT_S):
                 await self.quiet.wait()
         write = self._cluster.record if pending.is_new else self._cluster.recount
         # The event already exists if the response to an earlier attempt was lost.

@@ -31,6 +31,7 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.cluster.port import SchedulerCluster
 from springtide.edge.json_log import Log, log_exception
+from springtide.edge.timeouts import SharedTimeout
 from springtide.engine.extender import (
     AnswerBind,
     Command,
@@ -55,6 +56,8 @@ T = TypeVar("T")
 
 RETRIES_MAX: Final = 10
 RETRY_AFTER_S: Final = 1.0
+EVENT_BATCH_S: Final = 0.25
+"""Normal events are sent at this interval, because a burst costs less CPU time than single requests."""
 _TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 
 OutcomeCallback = Callable[[str, CommandResult], None]
@@ -265,6 +268,8 @@ class ApiWriter:
                 target = pod_ref(command.namespace, command.name, uid=command.uid)
                 await self._in_time(self._cluster.evict(target))
             case RecordEvent():
+                if not command.is_warning:
+                    await asyncio.sleep(-asyncio.get_running_loop().time() % EVENT_BATCH_S)
                 await self._announcer.announce(command, self._in_time)
             case AnswerBind():
                 self.answer(command)
@@ -311,7 +316,7 @@ class ApiWriter:
     async def _in_time(self, work: Coroutine[object, object, T]) -> T:
         async with self._request_slots:
             try:
-                async with asyncio.timeout(self._pace.request_s):
+                with SharedTimeout(self._pace.request_s):
                     return await work
             except TimeoutError as error:
                 raise ClusterTimeoutError(

@@ -6,7 +6,7 @@ step run concurrently, and their outcomes come back as further steps.
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 import msgspec
@@ -331,8 +331,10 @@ def _outcome_label(verdict: FilterOutcome, filtered: FilterDecision) -> str:
     return "placed" if isinstance(verdict, NodesPassed) else "refused"
 
 
-def _count_reasons(texts: Iterable[str]) -> dict[str, int]:
+def _count_reasons(texts: Collection[str]) -> dict[str, int]:
     """Count the nodes per rejection reason, without device counts or the details after a colon."""
+    if not texts:
+        return {}
     counts: Counter[str] = Counter()
     for text, nodes in Counter(texts).items():
         for part in text.partition(": ")[0].split(", "):

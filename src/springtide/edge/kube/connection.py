@@ -35,6 +35,7 @@ from springtide.edge.kube.pool import new_pool
 from springtide.edge.kube.proxies import proxy_from_environment
 from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
 from springtide.edge.kube.write_pool import ConnectError
+from springtide.edge.timeouts import SharedTimeout
 
 RESPONSE_BYTES_MAX: Final = 1 << 30
 REQUEST_TIMEOUT_S: Final = 30.0
@@ -126,23 +127,21 @@ class KubeConnection:
 
     async def send(self, request: ApiRequest) -> ApiResponse:
         """Return the response, whatever its status. Raises `ClusterError`."""
-        with self._translated(), self._tearing():
-            async with asyncio.timeout(self._timeout_s):
-                if request.method in _WRITES and (writes := self._pool.writes):
-                    written = await writes.send(request.method, *await self._encode(request))
-                    if written.status not in _NOT_PROCESSED:
-                        return written
-                response = await self._opened(request)
-                body = await self._body(response)
+        with self._translated(), self._tearing(), SharedTimeout(self._timeout_s):
+            if request.method in _WRITES and (writes := self._pool.writes):
+                written = await writes.send(request.method, *await self._encode(request))
+                if written.status not in _NOT_PROCESSED:
+                    return written
+            response = await self._opened(request)
+            body = await self._body(response)
         retry_after = response.headers.get("Retry-After", "")
         return ApiResponse(status=response.status, body=body, retry_after=retry_after)
 
     @asynccontextmanager
     async def stream(self, path: str, query: Query) -> AsyncIterator["ResponseStream"]:
         """Open a streaming response. Raises `ClusterError`."""
-        with self._translated(), self._tearing():
-            async with asyncio.timeout(self._timeout_s):
-                response = await self._opened(ApiRequest(method="GET", path=path, query=query))
+        with self._translated(), self._tearing(), SharedTimeout(self._timeout_s):
+            response = await self._opened(ApiRequest(method="GET", path=path, query=query))
         self._streams.add(response)
         try:
             yield ResponseStream(response, self._translated)

@@ -3,7 +3,6 @@
 A connection counts as dead when it is silent for longer than the watch's timeout.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Iterator
 from typing import Final
 
@@ -17,6 +16,7 @@ from springtide.edge.cluster.errors import (
 )
 from springtide.edge.kube.status_errors import ApiStatus, list_error, watch_error
 from springtide.edge.kube.transport import ApiResponse, ApiStream, ApiTransport, Query
+from springtide.edge.timeouts import SharedTimeout
 
 LINE_BYTES_MAX: Final = 32 << 20
 ERROR_BYTES_MAX: Final = 1 << 20
@@ -88,7 +88,7 @@ class LineSplitter:
 
 async def _chunk(stream: ApiStream, path: str, silence_s_max: float) -> bytes:
     try:
-        async with asyncio.timeout(silence_s_max):
+        with SharedTimeout(silence_s_max):
             return await stream.chunk()
     except TimeoutError as error:
         raise WatchStalledError(

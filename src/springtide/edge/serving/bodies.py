@@ -1,6 +1,5 @@
 """Reads request bodies with limits on size, total memory and time."""
 
-import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
@@ -9,6 +8,7 @@ import msgspec
 from uvicorn._types import ASGIReceiveCallable, HTTPScope
 
 from springtide.base.errors import SpringtideError
+from springtide.edge.timeouts import SharedTimeout
 
 MIB: Final = 1 << 20
 _LENGTH: Final = b"content-length"
@@ -81,7 +81,7 @@ async def read(
     if _content_length(scope) > limits.size_max:
         raise _too_large(limits)
     try:
-        async with asyncio.timeout(limits.time_s_max):
+        with SharedTimeout(limits.time_s_max):
             return await _collect(receive, limits=limits, share=share)
     except TimeoutError as error:
         raise BodyTimeoutError(

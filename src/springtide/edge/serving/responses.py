@@ -1,6 +1,5 @@
 """HTTP responses and their transmission."""
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 
@@ -8,6 +7,7 @@ import msgspec
 from uvicorn._types import ASGIReceiveCallable, ASGISendCallable
 
 from springtide.edge.serving.bodies import ClientDisconnectedError
+from springtide.edge.timeouts import SharedTimeout
 from springtide.wire.openapi import JSON, TEXT
 
 LINGER_S_MAX: Final = 1.0
@@ -63,15 +63,14 @@ async def send_response(
 
 async def _send_chunk(send: ASGISendCallable, piece: bytes, *, goes_on: bool) -> None:
     try:
-        async with asyncio.timeout(CHUNK_S_MAX):
+        with SharedTimeout(CHUNK_S_MAX):
             await send({"type": "http.response.body", "body": piece, "more_body": goes_on})
     except TimeoutError as error:
         raise ClientDisconnectedError("The client is not reading the response.") from error
 
 
 async def _linger(receive: ASGIReceiveCallable) -> None:
-    with suppress(TimeoutError):
-        async with asyncio.timeout(LINGER_S_MAX):
-            while (message := await receive())["type"] == "http.request":
-                if not message["more_body"]:
-                    return
+    with suppress(TimeoutError), SharedTimeout(LINGER_S_MAX):
+        while (message := await receive())["type"] == "http.request":
+            if not message["more_body"]:
+                return

@@ -58,6 +58,20 @@ class AllocationStore:
         self._on.setdefault(held.node, set()).add(held.uid)
         self._book(held)
 
+    def update(self, held: PodAllocation) -> None:
+        """Set a pod's allocation. The ledger is untouched if the usage stays the same, as at a bind."""
+        before, booked = self._held.get(held.uid), self.ledger.holdings.get(held.uid)
+        if (
+            before is not None
+            and booked is not None
+            and (before.node, before.closures) == (held.node, held.closures)
+            and booked == self._holding(held, booked.row)
+        ):
+            self._held[held.uid] = held
+        else:
+            self.release(held.uid)
+            self.hold(held)
+
     def release(self, uid: str) -> PodAllocation | None:
         """Remove and return a pod's allocation, if any."""
         held = self._held.pop(uid, None)
@@ -109,22 +123,22 @@ class AllocationStore:
 
     def _book(self, held: PodAllocation) -> None:
         row = self.ledger.rows.get(held.node)
-        charges = self.charges(held.allocations)
         if row is None:
-            self.ledger.quotas.stand(held.namespace, charges)
+            self.ledger.quotas.stand(held.namespace, self.charges(held.allocations))
             self.ledger.log_quotas()
             return
-        self.ledger.hold(
-            Holding(
-                uid=held.uid,
-                row=row,
-                shares=self._shares(held.allocations, row),
-                namespace=held.namespace,
-                charges=charges,
-            )
-        )
+        self.ledger.hold(self._holding(held, row))
         for family, reason in held.closures:
             self.ledger.close(row, family, held.uid, reason)
+
+    def _holding(self, held: PodAllocation, row: int) -> Holding:
+        return Holding(
+            uid=held.uid,
+            row=row,
+            shares=self._shares(held.allocations, row),
+            namespace=held.namespace,
+            charges=self.charges(held.allocations),
+        )
 
     def _unbook(self, held: PodAllocation) -> None:
         if held.uid not in self.ledger.holdings:

@@ -138,15 +138,16 @@ class PodTracker:
         if self._read.get(uid) == read:
             self.bound[uid] = pod
             return
-        self._drop(uid)
-        if assigned_node is None:
-            return
         # A pod bound to another node than its allocation holds no devices.
-        held = self._decoded(pod, node=assigned_node if assigned_node == pod.node_name else "")
-        if held is not None:
-            self._holders.hold(held)
-            self._read[uid] = read
-            self.bound[uid] = pod
+        node = pod.node_name if assigned_node == pod.node_name else ""
+        held = None if assigned_node is None else self._decoded(pod, node=node)
+        if held is None:
+            self._drop(uid)
+            return
+        self.reservations.pop(uid, None)
+        self._holders.update(held)
+        self._read[uid] = read
+        self.bound[uid] = pod
 
     def _see_waiting(self, pod: Pod, *, now_s: float) -> Commands:
         uid, assigned_node = pod.uid, pod.annotations.get(NODE)
