@@ -4,13 +4,13 @@ import logging
 import sys
 import traceback
 from contextlib import suppress
-from datetime import UTC, datetime
 from typing import Final, Protocol, TextIO
 
 import msgspec
 
 from springtide.base.clock import WallClock
 from springtide.base.escaping import escape_controls
+from springtide.base.timestamps import format_timestamp
 
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
@@ -57,8 +57,8 @@ class JsonLogger:
             stream.flush()
 
     def _now(self) -> str:
-        now = datetime.fromtimestamp(self._wall_clock.unix_s(), UTC)
-        return now.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        second, micros = divmod(round(self._wall_clock.unix_s() * 1e6), 1_000_000)
+        return f"{format_timestamp(second)[:-1]}.{micros // 1000:03d}Z"
 
 
 class JsonLogHandler(logging.Handler):

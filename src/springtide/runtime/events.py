@@ -6,7 +6,6 @@ causes a new event.
 """
 
 import asyncio
-import time
 from collections import OrderedDict
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -15,6 +14,7 @@ from typing import Final
 import msgspec
 
 from springtide.base.clock import WallClock
+from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import AlreadyExistsError, Cluster
 from springtide.edge.timeouts import SharedTimeout
 from springtide.model.event import KubeEvent, ObjectReference, RecordEvent
@@ -62,7 +62,7 @@ class EventAggregator:
             return self._begin(key, event, now_s=now_s)
         self._recent.move_to_end(key)
         again = msgspec.structs.replace(
-            known.occurrence, count=known.occurrence.count + 1, last=_timestamp(now_s)
+            known.occurrence, count=known.occurrence.count + 1, last=format_timestamp(now_s)
         )
         known.occurrence = again
         if now_s - known.told_s < QUIET_S:
@@ -85,18 +85,14 @@ class EventAggregator:
             reason=event.reason,
             message=event.message,
             component=self._component,
-            first=_timestamp(now_s),
-            last=_timestamp(now_s),
+            first=format_timestamp(now_s),
+            last=format_timestamp(now_s),
             is_warning=event.is_warning,
         )
         self._recent[key] = _CachedEvent(occurrence, now_s)
         if len(self._recent) > CACHE_SIZE:
             self._recent.popitem(last=False)
         return EventWrite(occurrence, is_new=True)
-
-
-def _timestamp(now_s: float) -> str:
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now_s))
 
 
 class EventRecorder:

@@ -6,13 +6,13 @@ were recreated under the same name.
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from datetime import UTC, datetime
 from hashlib import blake2b
 from typing import Final, assert_never
 
 from msgspec.structs import replace
 
 from springtide.base.clock import WallClock
+from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import (
     PROFILES,
     AlreadyExistsError,
@@ -114,7 +114,7 @@ class ProfileApiWriter:
                 assert_never(command)
 
     async def _record_node_event(self, command: TellNode) -> None:
-        now = datetime.fromtimestamp(self._wall_clock.unix_s(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        now = format_timestamp(self._wall_clock.unix_s())
         occurrence = KubeEvent(
             name=_event_name(command),
             namespace=EVENTS_NAMESPACE,

@@ -33,7 +33,7 @@ class _Connection(asyncio.Protocol):
 
     def __init__(self) -> None:
         self.idle_since_s = 0.0
-        self._parser = httptools.HttpResponseParser(self)  # type: ignore[arg-type]
+        self._parser = httptools.HttpResponseParser(self)
         self._response: asyncio.Future[ApiResponse] | None = None
         self._headers: dict[bytes, bytes] = {}
         self._body: list[bytes] = []

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from springtide.engine.devices.family import DeviceFamily
-from springtide.model.device import Allocation, DeviceShare, DeviceView, Inventory
+from springtide.model.device import Allocation, DeviceShare, Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
 from springtide.model.rejection import Rejection
@@ -88,9 +88,15 @@ class AllocationStore:
         holding = self.ledger.holdings.get(uid)
         if holding is None:
             return ""
-        views = ((self.ledger.view(holding.row, family), own) for family, own in holding.shares)
-        found = (_overcommitted_device(view, own) for view, own in views if view is not None)
-        return next(filter(None, found), "")
+        for family, shares in holding.shares:
+            columns = self.ledger.devices[family]
+            inventory = self.ledger.inventories_at(holding.row)[family]
+            for share in shares:
+                device = inventory.devices[share.position]
+                memory_mib, _, slots, _ = columns.used[:, holding.row, share.position].tolist()
+                if slots > device.slots or memory_mib > device.memory_mib:
+                    return device.id
+        return ""
 
     def seat(
         self, node: Node, inventories: Mapping[str, Inventory], closed: BlockedFamilies
@@ -164,15 +170,6 @@ class AllocationStore:
         return tuple(
             pair for each in allocations for pair in self._families[each.family].charges(each)
         )
-
-
-def _overcommitted_device(view: DeviceView, shares: Iterable[DeviceShare]) -> str:
-    """Return the first of these devices whose slots or memory are overcommitted."""
-    for share in shares:
-        device, use = view.inventory.devices[share.position], view.uses[share.position]
-        if use.slots > device.slots or use.memory_mib > device.memory_mib:
-            return device.id
-    return ""
 
 
 def blocked_family(family: str, refusal: Rejection) -> tuple[str, str]:

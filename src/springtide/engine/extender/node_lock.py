@@ -4,10 +4,12 @@ Its value is `<RFC 3339>,<namespace>,<name>`; older schedulers wrote only the ti
 taken over once it expires or its owner is gone.
 """
 
-from datetime import UTC, datetime
+from datetime import datetime
 from enum import Enum
 
 import msgspec
+
+from springtide.base.timestamps import format_timestamp
 
 LockOwner = tuple[str, str]
 """A pod's namespace and name."""
@@ -39,8 +41,7 @@ class LockStatus(Enum):
 
 def encode(now_s: float, owner: LockOwner | tuple[()]) -> str:
     """Return the annotation value that acquires the lock."""
-    moment = datetime.fromtimestamp(int(now_s), UTC)
-    return ",".join((moment.strftime("%Y-%m-%dT%H:%M:%SZ"), *owner))
+    return ",".join((format_timestamp(now_s), *owner))
 
 
 def parse(value: str) -> NodeLock | MalformedLock:

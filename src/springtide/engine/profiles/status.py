@@ -1,12 +1,12 @@
 """Builds a profile's status: conditions, counts, mismatches and last verified devices."""
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.profiles.commands import ProfileReason
 from springtide.engine.profiles.comparison import RegisteredDevices, is_same
 from springtide.engine.profiles.node_status import (
@@ -216,4 +216,4 @@ def _conditions(
 def _since(known: ProfileCondition | None, state: str, now_s: float) -> str:
     if known is not None and known.status == state and known.changed:
         return known.changed
-    return datetime.fromtimestamp(now_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(now_s)

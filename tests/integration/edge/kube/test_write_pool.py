@@ -101,7 +101,7 @@ def test_responses_are_framed_and_connections_reused(
     ],
 )
 def test_a_failed_write_is_not_repeated_and_its_connection_is_dropped(
-    run, tmp_path, monkeypatch, reply, error, message
+    run, tmp_path, monkeypatch, *, reply, error, message
 ):
     monkeypatch.setattr(write_pool, "RESPONSE_BYTES_MAX", 1000)
 
@@ -130,7 +130,7 @@ def test_reconnecting_fails_a_write_in_flight(run, tmp_path):
     async def play():
         async with scripted(tmp_path, b"", OK) as (client, received):
             stuck = asyncio.create_task(client.send(WRITE))
-            while not received:
+            while not received:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
             await client.reconnect()
             with pytest.raises(ConnectionLostError):

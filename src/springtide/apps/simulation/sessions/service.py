@@ -6,7 +6,6 @@ enforces body, rate and time limits.
 
 import hashlib
 from collections.abc import Callable
-from datetime import UTC, datetime
 from typing import Any, Final
 
 import msgspec
@@ -26,6 +25,7 @@ from springtide.apps.simulation.sessions.responses import (
 )
 from springtide.apps.simulation.sessions.stateless_filter import SimulatedFilter, filter_simulation
 from springtide.base.clock import Clock
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.simulation.errors import SimulationStateError
 from springtide.engine.simulation.session_store import SessionLease, SessionOperation, SessionStore
 from springtide.engine.simulation.stateless import LiveUsage
@@ -192,8 +192,7 @@ def session_fields(lease: SessionLease, revision: int, at: RequestTime) -> dict[
 
 def expiry(lease: SessionLease, at: RequestTime) -> str:
     """Return the lease's expiry time in RFC 3339 format."""
-    ends = datetime.fromtimestamp(at.unix_s + lease.ends_s - at.elapsed_s, UTC)
-    return ends.strftime("%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(at.unix_s + lease.ends_s - at.elapsed_s)
 
 
 def _handle_errors(result: Callable[[], ServiceResponse]) -> ServiceResponse:

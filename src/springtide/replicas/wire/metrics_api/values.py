@@ -5,11 +5,12 @@ that a Quantity cannot hold.
 """
 
 from collections.abc import Mapping
-from datetime import UTC, datetime
 from decimal import ROUND_CEILING, Decimal
 from typing import Final, Literal
 
 import msgspec
+
+from springtide.base.timestamps import format_timestamp
 
 EXTERNAL: Final = "external.metrics.k8s.io/v1beta1"
 CUSTOM: Final = "custom.metrics.k8s.io/v1beta2"
@@ -113,4 +114,4 @@ def quantity_text(value: Decimal) -> str:
 
 
 def rfc3339(unix_s: float) -> str:
-    return datetime.fromtimestamp(int(unix_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return format_timestamp(unix_s)

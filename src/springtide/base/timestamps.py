@@ -1,0 +1,14 @@
+"""Timestamps in the format of the Kubernetes API."""
+
+from datetime import UTC, datetime
+from functools import lru_cache
+
+
+def format_timestamp(unix_s: float) -> str:
+    """Return the time in RFC 3339 format, in UTC and whole seconds."""
+    return _format_second(int(unix_s))
+
+
+@lru_cache(maxsize=8)
+def _format_second(unix_s: int) -> str:
+    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
