@@ -24,7 +24,7 @@ from tests.support.harness.polling import consistently, eventually
 HAMI, CHART = os.environ.get("HAMI_SCHEDULER"), os.environ.get("HAMI_CHART")
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.timeout(900),
+    pytest.mark.timeout(1200),
     pytest.mark.skipif(
         not (HAMI and CHART), reason="not applicable: needs HAMI_SCHEDULER and HAMI_CHART"
     ),
@@ -56,7 +56,8 @@ def test_no_card_is_overbooked_with_pods_in_flight(planes):
         assert start(cluster) == [HAMI]
         submit(plane, "back", 30)
 
-        eventually(lambda: bound(plane), lambda count: count == CAPACITY, limit_s=400)
+        # HAMi binds one pod per node and backoff period, after up to 5 minutes for a leftover lock.
+        eventually(lambda: bound(plane), lambda count: count == CAPACITY, limit_s=600)
         consistently(lambda: bound(plane), lambda count: count == CAPACITY, for_s=5)
 
 
