@@ -17,6 +17,7 @@ from springtide.apps.extender.metrics import ExtenderMetrics
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.cluster import ClusterError
 from springtide.edge.json_log import Log
+from springtide.edge.timeouts import SharedTimeout
 from springtide.engine.devices.reasons import parse_reasons
 from springtide.engine.extender import (
     AdmissionDecision,
@@ -272,8 +273,11 @@ class SchedulerDriver:
         return await self._awaited(result)
 
     async def _awaited(self, result: asyncio.Future[str]) -> str:
-        done, _ = await asyncio.wait({result}, timeout=self._waits.bind_s)
-        return result.result() if done else BIND_TIMED_OUT
+        try:
+            with SharedTimeout(self._waits.bind_s):
+                return await asyncio.shield(result)
+        except TimeoutError:
+            return BIND_TIMED_OUT
 
     def _answer(self, result: AnswerBind) -> None:
         waiting = self._binding.pop(result.uid, None)

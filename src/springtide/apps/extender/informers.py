@@ -236,9 +236,8 @@ class ExtenderInformers:
                 pass
         if not isinstance(change, Interrupted):
             status.last_s = self._clock.monotonic_s()
-        if (
-            all(each.is_whole for each in self.heard.values())
-            and not self._scheduling.ready.is_set()
+        if not self._scheduling.ready.is_set() and all(
+            each.is_whole for each in self.heard.values()
         ):
             self._log("rebuilt", skipped={name: each.skipped for name, each in self.heard.items()})
             self._scheduling.ready.set()

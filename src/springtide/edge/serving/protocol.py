@@ -45,15 +45,13 @@ class BoundedProtocol(HttpToolsProtocol):
             self._give_up()
             return
         super().data_received(data)
-        # Blank lines or the rest of an unread body must not keep the connection open.
-        if self._patience is None and self.rests_until_s is None and self._is_answered():
+        # Incomplete headers, blank lines or the rest of an unread body must not keep the connection open.
+        if self._patience is None and (self._is_in_head or self._is_idle_without_timer()):
             self._await_head()
 
     def on_message_begin(self) -> None:
         self._is_in_head = True
         self._sent_bytes = self._fields_bytes = 0
-        if self._patience is None:
-            self._await_head()
         super().on_message_begin()
         self.scope["state"][PEER] = _certificate(self.transport)
 
@@ -83,8 +81,9 @@ class BoundedProtocol(HttpToolsProtocol):
         if self._fields_bytes > HEAD_BYTES_MAX:
             raise ValueError("The request headers are too large.")
 
-    def _is_answered(self) -> bool:
-        return not self._is_in_head and (not self._has_request or self.cycle.response_complete)
+    def _is_idle_without_timer(self) -> bool:
+        is_answered = not self._has_request or self.cycle.response_complete
+        return is_answered and self.rests_until_s is None
 
     def _await_head(self) -> None:
         self._patience = self.loop.call_later(self._head_s_max, self._give_up)
