@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from functools import cache
 
+import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -126,6 +127,24 @@ def test_tables_score_and_rank_as_defined_after_any_changes(
                 view = ledger.view(row, ask.family)
                 assert view is not None
                 assert policy.ranks(ask, view) == defined.ranks(ask, view)
+
+
+def test_single_rows_score_like_many_rows() -> None:
+    overlay, policy = started(), FragmentationPolicy(FAMILIES)
+    ledger = overlay.ledger
+    tables = tables_by(policy, ledger)
+    add_nodes(overlay, "", *NODES[0])
+    for number in range(3 * len(CLASSES)):
+        which = number % len(CLASSES)
+        perform(
+            "come", which, overlay=overlay, tables=tables, policy=policy, seen=[], uid="u" * number
+        )
+    rows = np.arange(ledger.count)
+
+    for pod_class in CLASSES:
+        singly = [policy.scores(pod_class, ledger, rows[row : row + 1])[0] for row in rows]
+
+        assert policy.scores(pod_class, ledger, rows).tolist() == singly
 
 
 def add_nodes(overlay, uid, cpu, memory, inventories):

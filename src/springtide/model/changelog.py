@@ -9,9 +9,11 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from springtide.model.columns import sorted_unique
+from springtide.model.columns import Rows, sorted_unique
 
 INITIAL_CAPACITY: Final = 1024
+_FEW_ENTRIES: Final = 96
+"""Up to this many entries, a set is faster than sorting an array."""
 
 
 class ChangeLog:
@@ -41,10 +43,20 @@ class ChangeLog:
         self._rows[index:needed] = rows
         self.position += len(rows)
 
-    def since(self, position: int) -> npt.NDArray[np.int32]:
+    def since(self, position: int) -> Rows:
         """Return the distinct rows logged since this position, in ascending order."""
+        if self.position - position <= _FEW_ENTRIES:
+            return np.array(sorted(set(self.entries(position))), np.intp)
+        return sorted_unique(self._logged(position)).astype(np.intp)
+
+    def entries(self, position: int) -> list[int]:
+        """Return the rows logged since this position, in order and with repeats."""
+        rows: list[int] = self._logged(position).tolist()
+        return rows
+
+    def _logged(self, position: int) -> npt.NDArray[np.int32]:
         assert position >= self.start, "these entries were discarded"
-        return sorted_unique(self._rows[position - self.start : self.position - self.start])
+        return self._rows[position - self.start : self.position - self.start]
 
     def forget(self, before: int) -> None:
         """Discard the entries before this position."""

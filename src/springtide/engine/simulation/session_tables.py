@@ -83,7 +83,7 @@ class SessionTables:
         if seen < changes.start:
             rows = np.arange(self._ledger.count)
         else:
-            rows = changes.since(seen).astype(np.intp)
+            rows = changes.since(seen)
             rows = rows[rows < self._ledger.count]
         rows = rows[table.code.take(rows) == FITS]
         for row in rows[self._are_open(table, rows)].tolist():

@@ -2,7 +2,7 @@
 
 Free capacity is valued by how much of it future pods can use. `shapes` learns the request
 distribution, `device_utility` values each device state, `node_utility` sums devices subject to free
-CPU, `weights` favors shapes that depend on scarce devices, and `policy` compares each node before
+CPU (`node_states` does so for single nodes), `weights` favors shapes that depend on scarce devices, and `policy` compares each node before
 and after a placement.
 
 This extends fragmentation gradient descent (Weng et al., USENIX ATC 2023). It covers memory, cores

@@ -5,6 +5,7 @@ memory and cores. Codes do not depend on the request distribution, and remain va
 is reset.
 """
 
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import numpy as np
@@ -40,6 +41,7 @@ class DeviceStateTable:
         self._values = self.known.values
         self._kinds_in: dict[Inventory, tuple[tuple[int, ...], int]] = {}
         self._after: dict[PodDeviceRequest, Int32] = {}
+        self._portions: dict[tuple[PodDeviceRequest, int], DevicePortion | None] = {}
         self._counts: dict[PodDeviceRequest, tuple[Int32, bool]] = {}
 
     def __len__(self) -> int:
@@ -58,14 +60,28 @@ class DeviceStateTable:
 
     def codes(self, view: DeviceView) -> tuple[int, ...]:
         """Return the states of one node's devices."""
-        kinds, _ = self.kinds_in(view.inventory)
-        code = self.code
-        return tuple(
-            [
-                NO_DEVICE if use.opaque else code((kind, use.slots, use.memory_mib, use.cores))
-                for kind, use in zip(kinds, view.uses, strict=True)
-            ]
-        )
+        kinds, _ = self.kinds_in(view.but_for_ids)
+        uses = view.uses
+        states = [
+            (kind, use.slots, use.memory_mib, use.cores)
+            for kind, use in zip(kinds, uses, strict=True)
+        ]
+        return self.codes_of(states, [use.opaque for use in uses])
+
+    def codes_of(self, states: Iterable[DeviceStateKey], opaque: Sequence[int]) -> tuple[int, ...]:
+        """Intern the states of one node's devices; those with opaque shares are unusable."""
+        codes = tuple(map(self.code, states))
+        if any(opaque):
+            return tuple([NO_DEVICE if opaque[cell] else code for cell, code in enumerate(codes)])
+        return codes
+
+    def portion(self, ask: PodDeviceRequest, kind: int) -> DevicePortion | None:
+        """Return what a request takes of a kind of device, or None if it cannot use it."""
+        if (ask, kind) not in self._portions:
+            if len(self._portions) >= INVENTORIES_MAX:
+                self._portions.clear()
+            self._portions[ask, kind] = self.family.portion(ask, self.kinds.values[kind])
+        return self._portions[ask, kind]
 
     def is_for_one(self, ask: PodDeviceRequest) -> bool:
         """Return whether the request needs exactly one device of every kind."""
@@ -81,7 +97,7 @@ class DeviceStateTable:
         if known is None or len(known[0]) < len(self.mixes):
             if len(self._counts) >= REQUESTS_MAX:
                 self._counts.clear()
-            portions = [self.family.portion(ask, device) for device in self.kinds.values]
+            portions = [self.portion(ask, kind) for kind in range(len(self.kinds))]
             by_kind = [1 if each is None else each.count for each in portions]
             mixes = self.mixes.values
             counts = np.array(
@@ -98,7 +114,7 @@ class DeviceStateTable:
         found = known.take(codes)
         if np.count_nonzero(found == _UNKNOWN):
             for code in sorted_unique(codes[found == _UNKNOWN].ravel()).tolist():
-                known[code] = self._once_served(code, ask)
+                known[code] = self.allocate(code, ask)
             found = known.take(codes)
         return found
 
@@ -111,10 +127,11 @@ class DeviceStateTable:
         self._after[ask] = longer
         return longer
 
-    def _once_served(self, code: int, ask: PodDeviceRequest) -> int:
+    def allocate(self, code: int, ask: PodDeviceRequest) -> int:
+        """Like `after`, for one device."""
         kind, slots, memory_mib, cores = state = self._values[code]
         device = self.kinds.values[kind]
-        portion = self.family.portion(ask, device) if code else None
+        portion = self.portion(ask, kind) if code else None
         if portion is None or not _fits(device, state, portion):
             return code
         return self.code((kind, slots + 1, memory_mib + portion.memory_mib, cores + portion.cores))

@@ -5,7 +5,7 @@ requests cores. Slots constrain the fit but have no value of their own. All valu
 sums do not depend on their order.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import numpy as np
@@ -55,6 +55,7 @@ class DeviceUtility:
         self._cores: Int64 = np.zeros((0, self.width), np.int64)
         self._described = 0
         self._ranks: dict[PodDeviceRequest, Int64] = {}
+        self._moves: dict[PodDeviceRequest, tuple[dict[int, int], dict[int, int]]] = {}
         self.amounts: Float32 = np.zeros((64, 2 * self.width + 1), np.float32)
         self._spoilt: Int64 = np.zeros(64, np.int64)
         self.learn()
@@ -62,9 +63,9 @@ class DeviceUtility:
     def learn(self) -> None:
         """Evaluate the states added since the last call."""
         states = self.states
-        for kind in range(len(self._has_cores), len(states.kinds)):
-            self._add_kind(kind)
-        if self._described == len(states):
+        while len(self._has_cores) < len(states.kinds.values):
+            self._add_kind(len(self._has_cores))
+        if self._described == len(states.known.values):
             return
         new_states = states.known.values[self._described :]
         self._described = len(states)
@@ -81,9 +82,28 @@ class DeviceUtility:
         found = known.take(codes)
         if np.count_nonzero(found == _UNKNOWN):
             missing = sorted_unique(codes[found == _UNKNOWN].ravel())
-            known[missing] = self._ranked(missing, self.states.after(missing, ask))
+            known[missing] = self.moves(missing.tolist(), ask)[0]
             found = known.take(codes)
         return found
+
+    def moves(
+        self, codes: Sequence[int], ask: PodDeviceRequest
+    ) -> tuple[list[int], Mapping[int, int]]:
+        """Return the ranks of a few devices, and their states after allocation by code."""
+        ranks, after = self._moves.get(ask) or self._new_moves(ask)
+        try:
+            return [ranks[code] for code in codes], after
+        except KeyError:
+            missing = [code for code in dict.fromkeys(codes) if code not in ranks]
+        after.update((code, self.states.allocate(code, ask)) for code in missing)
+        self.learn()
+        ranks.update((code, self._rank(code, after[code])) for code in missing)
+        return [ranks[code] for code in codes], after
+
+    def _new_moves(self, ask: PodDeviceRequest) -> tuple[dict[int, int], dict[int, int]]:
+        if len(self._moves) >= REQUESTS_MAX:
+            self._moves.clear()
+        return self._moves.setdefault(ask, ({}, {}))
 
     def _longer(self, ask: PodDeviceRequest, known: Int64 | None) -> Int64:
         if len(self._ranks) >= REQUESTS_MAX:
@@ -94,17 +114,17 @@ class DeviceUtility:
         self._ranks[ask] = longer
         return longer
 
-    def _ranked(self, codes: Int32, after: Int32) -> Int64:
-        self.learn()
-        ranks: Int64 = self._spoilt.take(after) - self._spoilt.take(codes)
-        ranks *= MILLI + 1
-        ranks += self.amounts[codes, -1].astype(np.int64)
-        ranks[after == codes] = UNUSABLE_RANK
-        return ranks
+    def _rank(self, code: int, after: int) -> int:
+        if after == code:
+            return UNUSABLE_RANK
+        added: int = self._spoilt.item(after) - self._spoilt.item(code)
+        return added * (MILLI + 1) + int(self.amounts.item(code, -1))
 
     def _add_kind(self, kind: int) -> None:
         device = self.states.kinds.values[kind]
-        portions = [self._portion(ask, kind) for ask in self._requests]
+        portions = [
+            None if ask is None else self.states.portion(ask, kind) for ask in self._requests
+        ]
         requested = [DevicePortion(count=1) if each is None else each for each in portions]
         self._has_cores.append(any(each.cores for each in requested))
         needs = [
@@ -121,14 +141,23 @@ class DeviceUtility:
 
     def bounds(self, mix: Int32, rows: Rows) -> tuple[Float32, Float32]:
         """Return the device count and total amount that each shape needs on these rows."""
+        counts, needs = self._mix_tables()
+        return counts.of(mix, rows), needs.of(mix, rows)
+
+    def bounds_of(self, mix: int) -> tuple[Float32, Float32]:
+        """Like `bounds`, for one mix."""
+        counts, needs = self._mix_tables()
+        return counts.by_mix[mix], needs.by_mix[mix]
+
+    def _mix_tables(self) -> tuple["_MixTable", "_MixTable"]:
         if self._mixes < len(self.states.mixes):
+            self.learn()
             self._mixes = len(self.states.mixes)
             kinds = [list(mix) for mix in self.states.mixes.values]
             counts = np.array([self._counts[each].max(axis=0, initial=0) for each in kinds])
             needs = np.array([self._needs[each].max(axis=0, initial=0) for each in kinds])
             self._bounds = _MixTable(counts), _MixTable(needs)
-        counts_bound, needs_bound = self._bounds
-        return counts_bound.of(mix, rows), needs_bound.of(mix, rows)
+        return self._bounds
 
     def on_idle_devices(self, kinds: int) -> tuple[Bool, Float32, Float32]:
         """Return [kinds, shapes] arrays: whether a shape fits, its device count and its amount."""
@@ -136,10 +165,6 @@ class DeviceUtility:
         memory, cores = np.array([(each.memory_mib, each.cores) for each in devices]).T[:, :, None]
         fits = self._can[:kinds] & (self._memory[:kinds] <= memory) & (self._cores[:kinds] <= cores)
         return fits, self._counts[:kinds], self._needs[:kinds]
-
-    def _portion(self, ask: object, kind: int) -> DevicePortion | None:
-        states = self.states
-        return None if ask is None else states.family.portion(ask, states.kinds.values[kind])
 
     def _describe(self, where: slice, new_states: Sequence[DeviceStateKey]) -> None:
         devices = [self.states.kinds.values[kind] for kind, *_ in new_states]
@@ -180,10 +205,10 @@ class _MixTable:
     """
 
     def __init__(self, by_mix: Float32) -> None:
-        self._by_mix = by_mix
+        self.by_mix = by_mix
         common: Float32 = by_mix.max(axis=0, initial=0)
         self._common = common if ((by_mix == 0) | (by_mix == common)).all() else None
 
     def of(self, mix: Int32, rows: Rows) -> Float32:
         """Return the values for these rows; `mix` covers all ledger rows."""
-        return self._by_mix.take(mix.take(rows), axis=0) if self._common is None else self._common
+        return self.by_mix.take(mix.take(rows), axis=0) if self._common is None else self._common

@@ -16,11 +16,11 @@ import numpy as np
 from springtide.base.resource_names import CPU
 from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
-from springtide.model.columns import Float64, Int32, Int64, Rows, grow_array
-from springtide.model.device_columns import DeviceColumns
+from springtide.model.columns import Float64, Int32, Int64, Rows, grow_array, sorted_unique
 from springtide.model.ledger import Ledger
 from springtide.policies.fragmentation.device_states import NO_DEVICE
 from springtide.policies.fragmentation.device_utility import DeviceUtility, Float32
+from springtide.policies.fragmentation.node_states import NodeDevices, NodeStateCache
 from springtide.policies.fragmentation.shapes import RequestShape
 from springtide.policies.fragmentation.weights import shape_weights
 
@@ -32,23 +32,29 @@ PARTS: Final = 16
 One part accounts for capacity stranded by CPU. With none, long-running pods pack worse; with four,
 a cluster with churn rejects several times as much demand.
 """
-GROUPED_ROWS_MIN: Final = 32
-"""From this many rows on, finding the identical idle nodes is cheaper than scoring them all."""
+GROUPED_ROWS_MIN: Final = 24
+"""From this many rows on, array operations are cheaper than scoring each row by itself."""
 
 
 class NodeUtility:
-    """One family's devices on all nodes, evaluated against a set of shapes."""
+    """One family's devices on all nodes, evaluated against a set of shapes.
+
+    Changed rows are read on demand: singly by `gain_of`, and into the arrays by `evaluate`.
+    """
 
     def __init__(
         self, useful: DeviceUtility, shapes: tuple[RequestShape, ...], ledger: Ledger
     ) -> None:
         self._ledger = ledger
+        self._columns = ledger.device_columns(useful.states.family.name)
         self._position = 0
         self._codes: Int32 = np.zeros((len(ledger.born), 1), np.int32)
         self._mix: Int32 = np.zeros(len(ledger.born), np.int32)
         self._kinds: Int32 = np.zeros_like(self._codes)
         # Idle rows with the same hardware share a group. Every other row has its own.
         self._groups: Int64 = np.zeros(len(ledger.born), np.int64)
+        self._devices: dict[int, NodeDevices] = {}
+        self._stale: set[int] = set()
         self.see_as(useful, shapes)
 
     def see_as(self, useful: DeviceUtility, shapes: tuple[RequestShape, ...]) -> None:
@@ -57,6 +63,7 @@ class NodeUtility:
         self._cpu: Float32 = np.array([each.cpu_milli for each in shapes], np.float32)
         self._amounts: Float32 = useful.amounts.take(self._codes, axis=0).sum(axis=1)
         self.weights = self._weigh()
+        self._cache = NodeStateCache(useful, self._cpu, self.weights)
 
     def _weigh(self) -> Float64:
         """Return the weight of each column of `amounts`, for the ledger's current devices."""
@@ -67,25 +74,26 @@ class NodeUtility:
         scaled = weights * scarcity
         return np.concatenate([scaled, (PARTS - 1) * scaled, [-PARTS * weights.sum()]])
 
-    def follow(self, columns: DeviceColumns) -> None:
+    def follow(self) -> None:
         """Apply the ledger's changes since the last call."""
-        ledger = self._ledger
+        ledger, columns = self._ledger, self._columns
         seen, self._position = self._position, ledger.changes.position
         if seen == self._position:
             return
         if len(self._codes) < len(ledger.born) or self._codes.shape[1] < columns.width:
             self._grow(len(ledger.born), columns.width)
         is_logged = seen >= ledger.changes.start
-        changed = ledger.changes.since(seen).tolist() if is_logged else range(ledger.count)
-        rows = [row for row in changed if row < ledger.count]
-        for row in rows:
-            self._read_row(columns, row, is_new=ledger.last_born >= seen)
-        self._useful.learn()
-        amounts = self._useful.amounts
-        for row in rows:
-            np.add.reduce(amounts.take(self._codes[row], axis=0), out=self._amounts[row])
+        changed = ledger.changes.entries(seen) if is_logged else range(ledger.count)
+        self._stale.update(changed)
+        for row in changed:
+            self._devices.pop(row, None)
+        if ledger.last_born >= seen:
+            self._read_hardware(sorted({row for row in changed if row < ledger.count}))
         if ledger.last_born >= seen or ledger.count != self._count:
-            self.weights = self._weigh()
+            weights = self._weigh()
+            if not np.array_equal(weights, self.weights):
+                self.weights = weights
+                self._cache = NodeStateCache(self._useful, self._cpu, weights)
 
     def _grow(self, rows: int, width: int) -> None:
         self._codes = grow_array(grow_array(self._codes, rows), width, axis=1)
@@ -94,30 +102,59 @@ class NodeUtility:
         self._mix = grow_array(self._mix, rows)
         self._amounts = grow_array(self._amounts, rows)
 
-    def _read_row(self, columns: DeviceColumns, row: int, *, is_new: bool) -> None:
-        """Update a row's device states, and its hardware if the node may be new."""
-        states, inventory = self._useful.states, columns.inventory_at(row)
-        kinds, mix = ((), 0) if inventory is None else states.kinds_in(inventory)
-        padding = [NO_DEVICE] * (columns.width - len(kinds))
-        if is_new:
-            self._kinds[row], self._mix[row] = [*kinds, *padding], mix
-        memory_mib, cores, slots, opaque = used = columns.used[:, row].tolist()
-        code = states.code
-        codes = [
-            NO_DEVICE if opaque[cell] else code((kind, slots[cell], memory_mib[cell], cores[cell]))
-            for cell, kind in enumerate(kinds)
-        ]
-        self._codes[row] = codes + padding
-        self._groups[row] = -1 - row if any(map(any, used)) else 1 + columns.kind[row]
+    def _hardware(self, row: int) -> tuple[tuple[int, ...], int]:
+        """Return the kinds of a row's devices, and their mix."""
+        kind = self._columns.kind.item(row)
+        return ((), 0) if kind < 0 else self._useful.states.kinds_in(self._columns.kinds[kind])
+
+    def _read_hardware(self, rows: list[int]) -> None:
+        for row in rows:
+            kinds, self._mix[row] = self._hardware(row)
+            self._kinds[row] = self._padded(kinds)
+        self._useful.learn()
+
+    def _padded(self, cells: tuple[int, ...]) -> tuple[int, ...]:
+        width: int = self._codes.shape[1]
+        return cells + (NO_DEVICE,) * (width - len(cells))
+
+    def _read_devices(self, row: int) -> NodeDevices:
+        kinds, mix = self._hardware(row)
+        memory_mib, cores, slots, opaque = self._columns.used[:, row].tolist()
+        states = zip(kinds, slots, memory_mib, cores, strict=False)
+        codes = self._useful.states.codes_of(states, opaque) or (NO_DEVICE,)
+        devices = self._devices[row] = mix, codes
+        return devices
+
+    def _update_arrays(self) -> None:
+        """Recompute the array entries of the rows that have changed."""
+        rows = np.fromiter(self._stale, np.intp)
+        devices = [self._devices.get(row) or self._read_devices(row) for row in self._stale]
+        self._stale.clear()
+        codes = self._codes[rows] = np.array([self._padded(codes) for _, codes in devices])
+        self._useful.learn()
+        self._amounts[rows] = self._useful.amounts.take(codes, axis=0).sum(axis=1)
+        is_busy = self._columns.used.take(rows, axis=1).any(axis=(0, 2))
+        self._groups[rows] = np.where(is_busy, -1 - rows, 1 + self._columns.kind.take(rows))
+
+    def gain_of(self, row: int, ask: PodDeviceRequest | None, free: int, cpu_milli: int) -> float:
+        """Return `gained` for placing a request on one row with this much `free` CPU."""
+        cache = self._cache
+        before = self._devices.get(row) or self._read_devices(row)
+        after = before if ask is None else cache.allocated(before, ask)
+        return cache.value(after, free - cpu_milli) - cache.value(before, free)
 
     def evaluate(self, rows: Rows, ask: PodDeviceRequest | None, free: Float32) -> Float64:
         """Return `gained` for placing a request on each row, scoring identical idle nodes once."""
-        if len(rows) < GROUPED_ROWS_MIN:
-            return self.gained(self.amounts(rows, ask), rows, free)
+        if self._stale:
+            self._update_arrays()
         keys = self._groups.take(rows) << 32 | free[0].view(np.uint32)
-        _, first, inverse = np.unique(keys, return_index=True, return_inverse=True)
+        distinct = sorted_unique(keys)
+        inverse = distinct.searchsorted(keys)
+        first = np.empty(len(distinct), np.intp)
+        first[inverse] = np.arange(len(rows))
         rows = rows.take(first)
-        return self.gained(self.amounts(rows, ask), rows, free[:, first]).take(inverse)
+        gains: Float64 = self.gained(self.amounts(rows, ask), rows, free[:, first]).take(inverse)
+        return gains
 
     def amounts(self, rows: Rows, ask: PodDeviceRequest | None) -> Float32:
         """Return node amounts before [0] and after [1] allocating the best devices."""

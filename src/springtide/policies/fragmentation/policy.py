@@ -9,11 +9,13 @@ from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.policy import Ranks
 from springtide.model.columns import Float32, Float64, Int64, Rows
-from springtide.model.device import DeviceView
+from springtide.model.device import DeviceUsage, DeviceView, Inventory
 from springtide.model.ledger import Ledger
 from springtide.policies.fragmentation.device_states import DeviceStateTable
 from springtide.policies.fragmentation.device_utility import DeviceUtility
 from springtide.policies.fragmentation.node_utility import (
+    CPU_INDEX,
+    GROUPED_ROWS_MIN,
     PARTS,
     NodeUtility,
     cpu_deltas,
@@ -30,7 +32,7 @@ seeds than the reported results.
 """
 STATES_MAX: Final = 16_384
 CLASSES_MAX: Final = 4_096
-RANKED_MAX: Final = 65_536
+RANKED_MAX: Final = 16_384
 
 
 class FragmentationPolicy:
@@ -44,10 +46,10 @@ class FragmentationPolicy:
         self._worths: dict[str, NodeUtility] = {}
         self._ledger: Ledger | None = None
         self._classes: dict[PodClass, tuple[dict[str, PodDeviceRequest], Int64]] = {}
-        self._ranked: dict[tuple[PodDeviceRequest, tuple[int, ...]], Ranks] = {}
+        self._ranked: dict[tuple[PodDeviceRequest, Inventory, tuple[DeviceUsage, ...]], Ranks] = {}
         self._seen_as = -1
         self._nodes_seen = (-1, -1)
-        self._weights: dict[str, bytes] = {}
+        self._weights: dict[str, Float64] = {}
         self._reweighted = 0
 
     @property
@@ -68,12 +70,28 @@ class FragmentationPolicy:
             return np.zeros(len(rows), np.float32)
         self._follow(ledger)
         requests, taken = self._read(pod_class)
+        if len(rows) < GROUPED_ROWS_MIN:
+            cpu_milli, step = taken.item(1), self._step
+            gains = [
+                self._gain_of(row, requests, cpu_milli, ledger) // step for row in rows.tolist()
+            ]
+            return np.array(gains, np.float32)
         free = free_cpu_before_after(ledger, rows, taken)
         gain: Float64 = np.zeros(len(rows))
         for family, node_utility in self._worths.items():
             gain += node_utility.evaluate(rows, requests.get(family), free)
-        scores: Float32 = (gain // self._step).astype(np.float32)
+        scores: Float32 = np.floor(gain / self._step).astype(np.float32)
         return scores
+
+    def _gain_of(
+        self, row: int, requests: Mapping[str, PodDeviceRequest], cpu_milli: int, ledger: Ledger
+    ) -> float:
+        resources = ledger.resources
+        free = resources.allocatable.item(CPU_INDEX, row) - resources.used.item(CPU_INDEX, row)
+        gain = 0.0
+        for family, node_utility in self._worths.items():
+            gain += node_utility.gain_of(row, requests.get(family), free, cpu_milli)
+        return gain
 
     def _read(self, pod_class: PodClass) -> tuple[dict[str, PodDeviceRequest], Int64]:
         """Return the cached device requests by family and CPU deltas of a pod class."""
@@ -92,14 +110,15 @@ class FragmentationPolicy:
 
     def ranks(self, ask: PodDeviceRequest, view: DeviceView) -> Ranks:
         """Rank a node's devices, least added fragmentation first."""
-        self._forget()
-        key = ask, self._states[ask.family].codes(view)
+        if self._seen_as != self._shapes.version:
+            self._forget()
+        key = ask, view.but_for_ids, view.uses
         known = self._ranked.get(key)
         if known is None:
+            self._forget()
             if len(self._ranked) >= RANKED_MAX:
                 self._ranked.clear()
-            codes = np.array(key[1], np.int32)
-            ranks = self._useful_of(ask.family).ranks(codes, ask).tolist()
+            ranks, _ = self._useful_of(ask.family).moves(self._states[ask.family].codes(view), ask)
             order = {rank: place for place, rank in enumerate(sorted(set(ranks)))}
             known = self._ranked[key] = tuple([order[rank] for rank in ranks])
         return known
@@ -110,18 +129,18 @@ class FragmentationPolicy:
         if ledger is not self._ledger:
             self._worths.clear()
             self._ledger = ledger
-        for family, columns in ledger.devices.items():
+        for family in ledger.devices:
             node_utility = self._worths.get(family)
             if node_utility is None:
                 utility = self._useful_of(family)
                 node_utility = self._worths[family] = NodeUtility(
                     utility, self._shapes.picked, ledger
                 )
-            node_utility.follow(columns)
-            weights = node_utility.weights.tobytes()
-            if self._weights.setdefault(family, weights) != weights:
-                self._weights[family] = weights
-                self._reweighted += 1
+            node_utility.follow()
+            known = self._weights.setdefault(family, node_utility.weights)
+            if known is not node_utility.weights:
+                self._weights[family] = node_utility.weights
+                self._reweighted += not np.array_equal(known, node_utility.weights)
         self._nodes_seen = ledger.last_born, ledger.count
 
     def _useful_of(self, family: str) -> DeviceUtility:
@@ -135,7 +154,7 @@ class FragmentationPolicy:
         """Drop stale caches, and reset a family's states if there are too many."""
         for name in tuple(self._useful):
             states = self._states[name]
-            if len(states) > STATES_MAX and len(states) > 2 * self._devices(name):
+            if len(states.known.values) > STATES_MAX and len(states) > 2 * self._devices(name):
                 self._states[name] = DeviceStateTable(self._families[name])
                 self._useful.pop(name, None)
                 self._ranked.clear()
