@@ -112,7 +112,7 @@ class DeviceShare(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     tenant: str = ""
 
 
-class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
     """The usage of one device; `occupied` is sorted, `opaque` counts opaque shares."""
 
     slots: int = 0

@@ -4,6 +4,9 @@ The arrays have spare rows at the end. Only the owning ledger may write to them.
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
+from operator import attrgetter
+from typing import Final
 
 import numpy as np
 from msgspec.structs import replace
@@ -18,6 +21,12 @@ from springtide.model.device import (
     MigPlacement,
 )
 from springtide.model.device_load import node_load_score, node_load_scores, round_float32
+
+_KEY_WITHOUT_ID: Final = attrgetter(
+    "index", "slots", "memory_mib", "cores", "type", "numa", "mode", "is_healthy", "is_cordoned",
+    "mig_profiles", "network", "attributes", "status",
+)  # fmt: skip
+"""The fields that do not depend on device IDs, which excludes links."""
 
 
 class DeviceColumns:
@@ -60,6 +69,7 @@ class DeviceColumns:
         self.closed: dict[int, dict[str, str]] = {}
         self._largest_mib = self._measured = 0
         self._kind_codes: dict[tuple[object, ...], int] = {}
+        self._kind_cells: list[Int32] = []
         self._totals: list[tuple[float, float, float]] = []
 
     _CELLS = (
@@ -143,7 +153,8 @@ class DeviceColumns:
         if len(devices) > self.width:
             self.widen(len(devices))
         if devices:
-            self._set_cells(row, devices)
+            for name, values in zip(self._CELLS, self._kind_cells[self.kind[row]], strict=True):
+                getattr(self, name)[row, : len(devices)] = values
 
     def copy_row(self, source: int, target: int) -> None:
         """Copy the inventory and usage of one row to another."""
@@ -164,24 +175,21 @@ class DeviceColumns:
             if placements:
                 self.occupied[target, position] = placements
 
-    def _set_cells(self, row: int, devices: Sequence[Device]) -> None:
-        cells = (row, slice(len(devices)))
-        self.memory_total[cells] = [each.memory_mib for each in devices]
-        self.cores_total[cells] = [each.cores for each in devices]
-        self.slots_total[cells] = [each.slots for each in devices]
-        self.model[cells] = [self.types.code(each.type) for each in devices]
-        self.mode[cells] = [self.modes.code(each.mode) for each in devices]
-        self.numa[cells] = [each.numa for each in devices]
-        self.healthy[cells] = [each.is_healthy for each in devices]
-        self.cordoned[cells] = [each.is_cordoned for each in devices]
+    def _cells_of(self, device: Device) -> tuple[int, ...]:
+        """Return a device's values in the order of `_CELLS`."""
+        return (
+            device.memory_mib, device.cores, device.slots, self.types.code(device.type),
+            self.modes.code(device.mode), device.numa, device.is_healthy, device.is_cordoned,
+        )  # fmt: skip
 
     def _kind_of(self, inventory: Inventory) -> int:
         """Return the inventory's index in `kinds`, adding it if it is new."""
-        key = tuple([_key_without_id(device) for device in inventory.devices])
+        key = tuple(map(_KEY_WITHOUT_ID, inventory.devices))
         code = self._kind_codes.get(key)
         if code is None:
             code = self._kind_codes[key] = len(self.kinds)
             self.kinds.append(inventory)
+            self._kind_cells.append(np.array([*map(self._cells_of, inventory.devices)], np.int32).T)
             self._totals.append(_totals(inventory.devices))
             self.kind_totals = grow_array(self.kind_totals, code + 1, axis=1)
             self.kind_totals[:, code] = self._totals[code]
@@ -260,28 +268,19 @@ class DeviceColumns:
         if inventory is None:
             return None
         count = len(inventory.devices)
-        memory, cores, slots, opaque = self.used[:, row, :count].tolist()
-        occupied: list[tuple[MigPlacement, ...]] = [()] * count
-        if self.occupied:
-            occupied = [self.occupied.get((row, position), ()) for position in range(count)]
-        uses = [
-            DeviceUsage(slots=slot, memory_mib=mib, cores=core, occupied=placements, opaque=hidden)
-            for slot, mib, core, placements, hidden in zip(
-                slots, memory, cores, occupied, opaque, strict=True
-            )
-        ]
+        uses = list(map(_interned_usage, *self.used[:, row, :count].tolist()))
+        for position in range(count) if self.occupied else ():
+            if placements := self.occupied.get((row, position)):
+                uses[position] = replace(uses[position], occupied=placements)
         for position, tenant in self.tenants.get(row, ()):
             uses[position] = replace(uses[position], tenants=(*uses[position].tenants, tenant))
         return DeviceView(inventory=inventory, uses=tuple(uses), kind=self.kinds[self.kind[row]])
 
 
-def _key_without_id(device: Device) -> tuple[object, ...]:
-    """Return the fields that do not depend on device IDs, which excludes links."""
-    return (
-        device.index, device.slots, device.memory_mib, device.cores, device.type, device.numa,
-        device.mode, device.is_healthy, device.is_cordoned, device.mig_profiles, device.network,
-        device.attributes, device.status,
-    )  # fmt: skip
+@lru_cache(maxsize=4096)
+def _interned_usage(memory_mib: int, cores: int, slots: int, opaque: int) -> DeviceUsage:
+    """Share equal records, so that views are cheap to hash and compare."""
+    return DeviceUsage(slots=slots, memory_mib=memory_mib, cores=cores, opaque=opaque)
 
 
 def _totals(devices: Sequence[Device]) -> tuple[float, float, float]:

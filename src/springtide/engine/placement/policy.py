@@ -58,8 +58,10 @@ class PolicyTable:
         """Return the request's device policy, or None to use the family's."""
         if not self._named:
             return None
-        tokens = (token.strip() for token in ask.device_policy.split(","))
-        return next((self._named[token] for token in tokens if token in self._named), None)
+        for token in ask.device_policy.split(","):
+            if (policy := self._named.get(token.strip())) is not None:
+                return policy
+        return None
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
         """Record demand in every policy."""

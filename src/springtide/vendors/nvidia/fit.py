@@ -9,12 +9,21 @@ as in HAMi.
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final
 
 from springtide.engine.devices import checks
 from springtide.engine.devices.containers import place_containers
 from springtide.engine.devices.order import MUTEX, TOPOLOGY_AWARE, has_token
 from springtide.engine.devices.trial import PERCENT, charged_positions
-from springtide.model.device import Allocation, DeviceGrant, DeviceView, Inventory
+from springtide.model.device import (
+    Allocation,
+    Device,
+    DeviceGrant,
+    DeviceUsage,
+    DeviceView,
+    Inventory,
+)
 from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import mig, topology
 from springtide.vendors.nvidia.cards import CardTrial, requested_memory
@@ -26,12 +35,21 @@ from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
 
 Grants = tuple[DeviceGrant, ...]
 
+_PICKS_MAX: Final = 4_096
+
 
 def place(
     ask: NvidiaPodRequest, view: DeviceView, *, ranks: tuple[int, ...] = ()
 ) -> Allocation | Rejection:
     """Return the pod's allocation on this node, or the rejection."""
     kind = view.inventory if ask.reads_ids else view.but_for_ids
+    if len(ask.requests) == 1 and ask.allowance is None and (request := ask.requests[0]):
+        picked = _picks_by_kind(ask, request, kind, view.uses, ranks)
+        if picked is not None:
+            devices = view.inventory.devices
+            return _allocation(
+                ask, (tuple([_shared_grant(request, devices[at]) for at in picked]),)
+            )
     bound = None if ask.allowance is None else PodQuotaTracker(ask, ask.allowance)
 
     def fresh() -> CardTrial:
@@ -52,6 +70,23 @@ def place(
     )
     if isinstance(containers, Rejection):
         return containers
+    return _allocation(ask, containers)
+
+
+@lru_cache(maxsize=_PICKS_MAX)
+def _picks_by_kind(
+    ask: NvidiaPodRequest,
+    request: GpuRequest,
+    kind: Inventory,
+    uses: tuple[DeviceUsage, ...],
+    ranks: tuple[int, ...],
+) -> Sequence[int] | None:
+    """Return `_pick_fast` for a pod's only container. Nodes of one kind share the result."""
+    view = DeviceView(inventory=kind, uses=uses)
+    return _pick_fast(ask, request, CardTrial(view, ask, kind=kind, ranks=ranks))
+
+
+def _allocation(ask: NvidiaPodRequest, containers: tuple[Grants, ...]) -> Allocation:
     return Allocation(
         family=FAMILY_NAME, containers=containers, init_count=ask.init_count, sidecars=ask.sidecars
     )
@@ -105,7 +140,12 @@ def _pick_fast(
     if len(ask.requests) - ask.requests.count(None) > 1:
         # The order of all cards breaks the next container's ties.
         feasible = [each for each in trial.tries(ask, request) if each in feasible]
-    elif len(feasible) > 1:
+        return feasible[: request.count]
+    if ranks := trial.ranks:
+        # Ranks decide first, so the cards with worse ranks need no order.
+        worst = sorted([ranks[each] for each in feasible])[request.count - 1]
+        feasible = [each for each in feasible if ranks[each] <= worst]
+    if len(feasible) > 1:
         feasible = trial.tries(ask, request, among=feasible)
     return feasible[: request.count]
 
@@ -210,18 +250,10 @@ class _CardSearch:
         trial = self._trial
         if trial.bound is None:
             return 0
-        grants = [self._requested_grant(each) for each in (*self.picked, position)]
+        grants = [
+            _shared_grant(self._request, trial.devices[at]) for at in (*self.picked, position)
+        ]
         return 0 if trial.bound.allows(grants) else checks.QUOTA_EXCEEDED
-
-    def _requested_grant(self, position: int) -> DeviceGrant:
-        """Return the grant on this card, before rounding up to a MIG profile."""
-        device = self._trial.devices[position]
-        return DeviceGrant(
-            device_id=device.id,
-            type=FAMILY_NAME,
-            memory_mib=requested_memory(self._request, device),
-            cores=self._cores,
-        )
 
     def _count(self, code: int, number: int = 1) -> None:
         self.counts[code] = self.counts.get(code, 0) + number
@@ -264,6 +296,16 @@ def _grant(position: int, request: GpuRequest, trial: CardTrial) -> DeviceGrant 
     cores = min(request.cores, PERCENT)
     trial.charge(charged, memory_mib=memory_mib, cores=cores)
     return DeviceGrant(device_id=device.id, type=FAMILY_NAME, memory_mib=memory_mib, cores=cores)
+
+
+def _shared_grant(request: GpuRequest, device: Device) -> DeviceGrant:
+    """Return the grant on this card, before rounding up to a MIG profile."""
+    return DeviceGrant(
+        device_id=device.id,
+        type=FAMILY_NAME,
+        memory_mib=requested_memory(request, device),
+        cores=min(request.cores, PERCENT),
+    )
 
 
 def _instance_grant(position: int, memory_mib: int, trial: CardTrial) -> DeviceGrant | Rejection:
