@@ -7,12 +7,11 @@ plugins, with a note. A pod's device model can still have device resources count
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
 from springtide.engine.devices.family import DeviceFamily
-from springtide.engine.scheduler.dra.selectors import DeviceSelectors
 from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.pod import Pod
 from springtide.model.pod_selectors import PodSelectors
@@ -20,6 +19,9 @@ from springtide.model.problem import InputProblem
 from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
 from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
+
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.selectors import DeviceSelectors
 
 UNSELECTED: Final = (
     "The scheduler has default topology spread constraints, but the input has no Service, "
@@ -32,7 +34,7 @@ class ClaimObjects(msgspec.Struct, frozen=True, kw_only=True):
 
     storage: StorageObjects
     devices: DraObjects
-    selectors: DeviceSelectors
+    selectors: "DeviceSelectors"
 
     def framework(self, config: FrameworkConfig) -> Framework:
         """Build a profile's framework over these objects."""

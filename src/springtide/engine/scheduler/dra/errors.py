@@ -1,6 +1,10 @@
 """Errors that abort a device search."""
 
+from typing import Final
+
 from springtide.base.errors import SpringtideError
+
+CANNOT_ALLOCATE: Final = "cannot allocate all claims"
 
 
 class ClaimAllocationError(SpringtideError):

@@ -12,7 +12,11 @@ import msgspec
 from springtide.base.taints import first_untolerated
 from springtide.engine.scheduler.dra import capacity
 from springtide.engine.scheduler.dra.capacity import CapacityAmounts
-from springtide.engine.scheduler.dra.errors import ClaimAllocationError, SearchLimitError
+from springtide.engine.scheduler.dra.errors import (
+    CANNOT_ALLOCATE,
+    ClaimAllocationError,
+    SearchLimitError,
+)
 from springtide.engine.scheduler.dra.pool_index import NodePools
 from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView
 from springtide.engine.scheduler.dra.requests import (
@@ -30,7 +34,6 @@ from springtide.model.resource_slices import PoolName
 
 TOGETHER = "each request can be satisfied alone, but not all together"
 
-CANNOT_ALLOCATE: Final = "cannot allocate all claims"
 INVALID_POOLS: Final = "invalid resource pools were encountered"
 RESULTS_MAX: Final = 4096
 

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 
 from springtide.base.selectors import NodeSelectorTerm, any_term_matches
 from springtide.engine.scheduler.dra.allocator import ClaimAllocator
+from springtide.engine.scheduler.dra.errors import CANNOT_ALLOCATE
 from springtide.engine.scheduler.dra.evaluator import (
     ALLOCATABLE,
-    CANNOT_ALLOCATE,
     ClaimsEvaluator,
     ClaimsResult,
     UsageOf,

@@ -1,19 +1,17 @@
 """DynamicResources: the pod's ResourceClaims exist and can be allocated on the node.
 
 DRA-backed extended resources add an implicit claim on nodes that do not advertise them. The Filter
-step is in `claims_check`.
+step is in `claims_check`. It and the allocator are imported when a pod first needs them, to keep
+start-up fast.
 """
 
 from collections.abc import Hashable, Iterable
-from typing import Final
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
 
-from springtide.engine.scheduler.dra.allocator import ClaimAllocator
-from springtide.engine.scheduler.dra.evaluator import CANNOT_ALLOCATE
-from springtide.engine.scheduler.dra.extended_resources import extended_names
+from springtide.engine.scheduler.dra.errors import CANNOT_ALLOCATE
+from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
 from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, ResolvedClaim
-from springtide.engine.scheduler.dra.requests import UnknownDeviceClassError
-from springtide.engine.scheduler.dra.selectors import DeviceSelectors
-from springtide.engine.scheduler.framework.claims_check import ClaimsCheck, UnallocatedClaim
 from springtide.engine.scheduler.framework.interface import (
     SKIPPED,
     PluginScope,
@@ -27,6 +25,10 @@ from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import ClaimAllocation, DraObjects, HeldClaim
 
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.allocator import ClaimAllocator
+    from springtide.engine.scheduler.dra.selectors import DeviceSelectors
+
 DEALLOCATED: Final = "deallocation of ResourceClaim completed"
 
 
@@ -37,14 +39,21 @@ class DynamicResources:
     reads = PluginScope.USAGE
 
     def __init__(
-        self, objects: DraObjects | None = None, selectors: DeviceSelectors | None = None
+        self, objects: DraObjects | None = None, selectors: "DeviceSelectors | None" = None
     ) -> None:
         assert objects is None or selectors is not None, "DRA objects require a selector evaluator"
-        self._allocator = (
-            ClaimAllocator(objects, selectors)
-            if objects is not None and selectors is not None
-            else None
-        )
+        self._objects = objects
+        self._selectors = selectors
+        self.delegated = frozenset(classes_by_resource(objects.classes.values()) if objects else ())
+        """The extended resources backed by a DeviceClass."""
+
+    @cached_property
+    def _allocator(self) -> "ClaimAllocator":
+        from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
+
+        assert self._objects is not None
+        assert self._selectors is not None
+        return ClaimAllocator(self._objects, self._selectors)
 
     @property
     def refusal(self) -> Rejection:
@@ -52,30 +61,43 @@ class DynamicResources:
         return unresolvable_rejection(self.name, CANNOT_ALLOCATE)
 
     @property
-    def delegated(self) -> frozenset[str]:
-        """Return the extended resources backed by a DeviceClass."""
-        return frozenset(self._allocator.classes) if self._allocator is not None else frozenset()
-
-    @property
     def has_shared_devices(self) -> bool:
         """Return whether any device is accessible from several nodes."""
-        return self._allocator is not None and bool(self._allocator.supply.shared)
+        return bool(self._objects and self._objects.slices and self._allocator.supply.shared)
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Resolve device classes; a missing claim or class rejects the pod."""
-        allocator = self._allocator
-        if allocator is None:
+        if self._objects is None:
             return SKIPPED
         resolved = ask.device_ask or NO_CLAIMS
-        extended = extended_names(ask.spec) & allocator.classes.keys()
+        extended = extended_names(ask.spec) & self.delegated
         if resolved.fault:
             return PreFilterReject(unresolvable_rejection(self.name, resolved.fault))
         if not resolved.claims and not extended:
             return SKIPPED
-        allocations = [(claim, _allocation_of(claim, ledger)) for claim in resolved.claims]
+        return self._prepare_claims(ask, ledger, resolved.claims, extended)
+
+    def _prepare_claims(
+        self,
+        ask: PodInfo,
+        ledger: Ledger,
+        claims: Iterable[ResolvedClaim],
+        extended: frozenset[str],
+    ) -> PreFilterResult:
+        from springtide.engine.scheduler.dra.requests import UnknownDeviceClassError  # noqa: PLC0415
+        from springtide.engine.scheduler.framework.claims_check import ClaimsCheck, UnallocatedClaim  # noqa: PLC0415
+
+        allocator = self._allocator
+        allocations = [(claim, _allocation_of(claim, ledger)) for claim in claims]
         try:
             waiting = [
-                _unallocated(claim, allocator) for claim, found in allocations if found is None
+                UnallocatedClaim(
+                    key=claim.key,
+                    content=claim.content,
+                    wanted=allocator.wanted(claim.content, text=claim.key or "of the pod"),
+                )
+                for claim, found in allocations
+                if found is None
             ]
         except UnknownDeviceClassError as error:
             return PreFilterReject(unresolvable_rejection(self.name, str(error)))
@@ -99,15 +121,15 @@ class DynamicResources:
 
     def is_asked(self, ask: PodInfo) -> bool:
         """Return whether placing the pod requires a DRA allocation."""
-        if self._allocator is None:
+        if self._objects is None or (ask.device_ask is None and not self.delegated):
             return False
         resolved = ask.device_ask or NO_CLAIMS
         is_open = any(claim.allocation is None for claim in resolved.claims)
-        return is_open or not self._allocator.classes.keys().isdisjoint(extended_names(ask.spec))
+        return is_open or not self.delegated.isdisjoint(extended_names(ask.spec))
 
     def elsewhere(self, ask: PodInfo, ledger: Ledger) -> Hashable:
         """Return the cross-node state that results depend on: shared pools and claims."""
-        if self._allocator is None or not self.reads_elsewhere(ask):
+        if self._objects is None or not self.reads_elsewhere(ask):
             return None
         resolved = ask.device_ask or NO_CLAIMS
         open_claims = (claim for claim in resolved.claims if claim.key and claim.allocation is None)
@@ -148,8 +170,3 @@ def _allocation_of(claim: ResolvedClaim, ledger: Ledger) -> ClaimAllocation | No
     if claim.allocation is not None or not claim.key:
         return claim.allocation
     return ledger.held_claims.given(claim.key)
-
-
-def _unallocated(claim: ResolvedClaim, allocator: ClaimAllocator) -> UnallocatedClaim:
-    wanted = allocator.wanted(claim.content, text=claim.key or "of the pod")
-    return UnallocatedClaim(key=claim.key, content=claim.content, wanted=wanted)

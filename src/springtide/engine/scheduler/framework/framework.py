@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 
 import msgspec
 import numpy as np
@@ -12,8 +12,6 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from springtide.base.selectors import NodeSelectorTerm
-from springtide.engine.scheduler.dra.selectors import DeviceSelectors
-from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.framework.filter_results import (
     FIRST_PLUGIN,
@@ -34,6 +32,7 @@ from springtide.engine.scheduler.framework.interface import (
     PreFilterReject,
     PreFilterSkip,
     PreFilterSuccess,
+    RowSelection,
     is_static,
 )
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
@@ -57,6 +56,10 @@ from springtide.model.pod_affinity import SpreadConstraint
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects, HeldClaim
 from springtide.model.storage import StorageObjects
+
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.selectors import DeviceSelectors
+    from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
 
 __all__ = [
     "OUTSIDE",
@@ -112,7 +115,7 @@ class Framework:
         config: FrameworkConfig | None = None,
         storage: StorageObjects | None = None,
         devices: DraObjects | None = None,
-        selectors: DeviceSelectors | None = None,
+        selectors: "DeviceSelectors | None" = None,
     ) -> None:
         config = config or FrameworkConfig()
         self.storage = storage
@@ -207,6 +210,8 @@ class Framework:
         checks: list[tuple[int, FilterCheck]] = []
         for code, plugin in self._cluster_rules:
             again = plugin.prepare(ask, ledger)
+            if isinstance(again, PreFilterSkip):
+                continue
             assert (
                 not isinstance(again, PreFilterReject | PluginFailure)
                 or plugin.name in self._unprepared
@@ -281,6 +286,13 @@ class Framework:
         """Rerun the usage filters on rows that passed the node-only filters."""
         return _evaluate_allowed_rows(prepared, (prepared.usage_checks,), ledger, rows)
 
+    def passing_usage(self, prepared: PreFilterState, ledger: Ledger, rows: Rows) -> Rows:
+        """Return the rows that the usage filters accept, ignoring PreFilter's restrictions."""
+        for _, check in prepared.usage_checks:
+            if len(rows) and (result := check.evaluate(ledger, RowSelection(rows, rows))):
+                rows = rows[~result.refused]
+        return rows
+
     def evaluate_cluster(
         self, prepared: PreFilterState, ledger: Ledger, rows: Rows
     ) -> FilterResults:
@@ -294,11 +306,12 @@ class Framework:
         _, check = self.claims_check(prepared)
         return () if check is None else check.allocate(ledger, row)
 
-    def claims_check(self, prepared: PreFilterState) -> tuple[int, ClaimsCheck | None]:
+    def claims_check(self, prepared: PreFilterState) -> "tuple[int, ClaimsCheck | None]":
         """Return the DynamicResources plugin code and its check, which is None if skipped."""
-        coded = (pair for pair in prepared.usage_checks if isinstance(pair[1], ClaimsCheck))
-        code, check = next(coded, (PASSES, None))
-        return code, check if isinstance(check, ClaimsCheck) else None
+        for code, check in prepared.usage_checks:
+            if self.rules[code - FIRST_PLUGIN] is self.device_rule:
+                return code, cast("ClaimsCheck", check)
+        return PASSES, None
 
     def is_settled(self, codes: npt.NDArray[np.uint8]) -> Bool:
         """Return which plugin codes are rejections that no placement can change."""
@@ -318,11 +331,12 @@ class Framework:
             return prepared.outside
         checks = dict((*prepared.node_checks, *prepared.later_checks))
         check = checks[rule_code]
+        claims_code, claims = self.claims_check(prepared)
         return Rejection(
             rule=self.rules[rule_code - FIRST_PLUGIN].name,
             reasons=check.reasons(detail),
             is_unresolvable=unresolvable,
-            is_fault=isinstance(check, ClaimsCheck) and check.is_fault(detail),
+            is_fault=claims is not None and rule_code == claims_code and claims.is_fault(detail),
         )
 
 
