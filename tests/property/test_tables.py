@@ -84,6 +84,25 @@ def test_following_changes_equals_starting_anew(steps: list[str], data: st.DataO
 
 @settings(max_examples=40)
 @given(STEPS, st.data())
+def test_skipping_reasons_changes_neither_ranks_nor_later_reasons(
+    steps: list[str], data: st.DataObject
+) -> None:
+    overlay = Overlay(Ledger())
+    ledger, tables = overlay.ledger, tables_of(overlay.ledger)
+    classes = data.draw(st.lists(st.sampled_from(CLASSES), min_size=3, max_size=3))
+
+    for step in ["add", "add", *steps]:
+        perform(step, overlay, data)
+        fresh, count = tables_of(ledger), ledger.count
+        for each in classes:
+            assert tables.ranks(each)[:count].tolist() == fresh.table(each).rank[:count].tolist()
+
+    for each in classes:
+        assert table_content(tables, each) == table_content(tables_of(ledger), each)
+
+
+@settings(max_examples=40)
+@given(STEPS, st.data())
 def test_tables_say_what_the_rules_say_directly(steps: list[str], data: st.DataObject) -> None:
     overlay = Overlay(Ledger())
     for step in steps:

@@ -51,7 +51,7 @@ class FastFilter:
         self._requests: list[_CeilingTable] = []
 
     def fits(self, columns: DeviceColumns, rows: Rows, *, kinds: Int32) -> Bool:
-        """Return which rows fit every container request. All must have registered devices."""
+        """Return which rows fit every container request; those without devices do not."""
         if self._kinds < len(columns.kinds):
             self._learn(columns)
         used = columns.used.take(rows, axis=1)
@@ -68,12 +68,15 @@ class FastFilter:
 
 
 class _CeilingTable:
-    """One request's ceilings by kind [4, kinds, width], in the order of the planes of `used`."""
+    """One request's ceilings by kind [4, kinds, width], in the order of the planes of `used`.
+
+    An extra last kind never fits. Nodes without devices have kind -1, which selects it.
+    """
 
     def __init__(self, needed: tuple[RequestCeilings, ...], width: int) -> None:
         self._count = needed[0].count
-        self._ceilings: Int32 = np.full((4, len(needed), width), _NEVER, np.int32)
-        weights: Float32 = np.ones((len(needed), width), np.float32)
+        self._ceilings: Int32 = np.full((4, len(needed) + 1, width), _NEVER, np.int32)
+        weights: Float32 = np.ones((len(needed) + 1, width), np.float32)
         for kind, each in enumerate(needed):
             for position, ceiling in enumerate(each.ceilings):
                 if ceiling is not None:

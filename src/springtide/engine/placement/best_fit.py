@@ -19,7 +19,7 @@ def best_fit(pod_class: PodClass, tables: ClassTables) -> Placement | None:
     count = tables.ledger.count
     if not count:
         return None
-    rank = tables.table(pod_class).rank[:count]
+    rank = tables.ranks(pod_class)[:count]
     row = int(rank.argmax())
     if rank[row] == -np.inf:
         return None

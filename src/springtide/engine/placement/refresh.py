@@ -21,11 +21,12 @@ from springtide.engine.placement.table import (
     EXACT,
     FITS,
     INVALID_REQUEST,
+    UNEXPLAINED,
     UNREGISTERED,
     ClassTable,
 )
 from springtide.engine.scheduler.framework.filter_results import PASSES, FilterResults, mask_results
-from springtide.engine.scheduler.framework.framework import PreFilterState
+from springtide.engine.scheduler.framework.framework import Framework, PreFilterState
 from springtide.model.columns import Bool, Float32, Int64, Rows
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.device_load import node_load_scores
@@ -33,6 +34,7 @@ from springtide.model.ledger import Ledger
 
 Evaluate = Callable[[PreFilterState, Ledger, Rows], FilterResults]
 
+_SCREENS_MAX: Final = 1_024
 _PLAIN_SCORE: Final = np.finfo(np.float32).max
 """Plain nodes are preferred, which leaves HAMi's devices to the pods that can run nowhere else."""
 
@@ -44,9 +46,10 @@ class TableRefresher:
         self._context = grounds
         self._ledger = grounds.ledger
         self._families = grounds.families
+        self._screens: dict[PodDeviceRequest, FastFilter | None] = {}
 
-    def refresh(self, table: ClassTable) -> None:
-        """Bring a table up to date with the ledger."""
+    def refresh(self, table: ClassTable, *, with_reasons: bool = True) -> None:
+        """Bring a table up to date with the ledger. Without reasons, rows may be `UNEXPLAINED`."""
         ledger = self._ledger
         seen, table.position = table.position, ledger.changes.position
         if seen == table.position and table.is_scored:
@@ -64,11 +67,24 @@ class TableRefresher:
         table.uncover()
         is_stale = is_stale or seen < ledger.changes.start
         is_whole = bool(table.pod_class.quota) and self.bind(table)
-        self._refresh_rows(table, -1 if is_stale else seen, whole=is_whole)
+        with_reasons = with_reasons or not self._can_screen(table, prepared)
+        self._refresh_rows(
+            table, -1 if is_stale else seen, whole=is_whole, with_reasons=with_reasons
+        )
+        if with_reasons:
+            self.explain(table)
         if not table.is_scored:
             self._score_anew(table)
         if prepared.cluster_checks:
             self._cover(table, prepared)
+
+    def explain(self, table: ClassTable) -> None:
+        """Find the reasons for the `UNEXPLAINED` rows of an up-to-date table."""
+        if table.has_unexplained:
+            table.has_unexplained = False
+            rows = np.flatnonzero(table.code[: self._ledger.count] == UNEXPLAINED)
+            framework = self._context.framework_of(table.pod_class)
+            self._evaluate(table, rows, evaluate=framework.evaluate_usage)
 
     def bind(self, table: ClassTable) -> bool:
         """Apply the remaining quota to the table's requests; return whether they changed."""
@@ -79,8 +95,12 @@ class TableRefresher:
         return True
 
     def _screen(self, ask: PodDeviceRequest) -> FastFilter | None:
-        family = self._families.get(ask.family)
-        return None if family is None else family.screen(ask)
+        if ask not in self._screens:
+            if len(self._screens) >= _SCREENS_MAX:
+                self._screens.clear()
+            family = self._families.get(ask.family)
+            self._screens[ask] = None if family is None else family.screen(ask)
+        return self._screens[ask]
 
     def _score_anew(self, table: ClassTable) -> None:
         """Rescore all feasible rows after the policy's version changed."""
@@ -90,14 +110,16 @@ class TableRefresher:
         if len(rows):
             table.rank[rows] = self._scores(table, rows)
 
-    def _refresh_rows(self, table: ClassTable, seen: int, *, whole: bool) -> None:
+    def _refresh_rows(
+        self, table: ClassTable, seen: int, *, whole: bool, with_reasons: bool
+    ) -> None:
         """Reevaluate the rows changed since log position `seen`, or all rows."""
         ledger, framework = self._ledger, self._context.framework_of(table.pod_class)
         if seen < 0:
             table.agreed[:] = False
             self._evaluate_nodes(table, np.arange(ledger.count))
             return
-        rows = np.arange(ledger.count) if whole else ledger.changes.since(seen).astype(np.intp)
+        rows = np.arange(ledger.count) if whole else ledger.changes.since(seen)
         if not len(rows):
             return
         if rows[-1] >= ledger.count:
@@ -109,7 +131,35 @@ class TableRefresher:
             rows = rows[is_known]
         if table.has_settled:
             rows = rows[~table.settled.take(rows)]
-        self._evaluate(table, rows, evaluate=framework.evaluate_usage)
+        if with_reasons:
+            self._evaluate(table, rows, evaluate=framework.evaluate_usage)
+        elif len(rows):
+            self._screen_rows(table, rows, framework)
+
+    def _can_screen(self, table: ClassTable, prepared: PreFilterState) -> bool:
+        """Return whether one fast filter and the usage filters decide which rows are feasible."""
+        pod_class = table.pod_class
+        if prepared.cluster_checks or prepared.outside is not None or pod_class.refusal is not None:
+            return False
+        if table.has_families or None in table.screens or pod_class.allows_plain_nodes:
+            return False
+        if not table.asks:
+            return True
+        columns = self._ledger.devices.get(table.asks[0].family)
+        return columns is not None and bool(columns.kinds) and not columns.closed
+
+    def _screen_rows(self, table: ClassTable, rows: Rows, framework: Framework) -> None:
+        """Find and score the feasible rows. Devices come first, because they reject the most."""
+        assert table.prepared is not None
+        table.reject_unexplained(rows)
+        if table.screens and (fast_filter := table.screens[0]):
+            columns = self._ledger.devices[table.asks[0].family]
+            rows = rows[fast_filter.fits(columns, rows, kinds=columns.kind.take(rows))]
+        rows = framework.passing_usage(table.prepared, self._ledger, rows)
+        if len(rows):
+            table.code[rows] = FITS
+            if table.is_scored:
+                table.rank[rows] = self._device_scores(table, rows)
 
     def _evaluate_nodes(self, table: ClassTable, rows: Rows) -> None:
         """Evaluate new rows, and mark the rejections that no placement can change."""

@@ -22,6 +22,8 @@ from springtide.model.rejection import Rejection
 
 FITS: Final = 0
 # Plugin codes count up from 1; codes of later stages start here.
+UNEXPLAINED: Final = 248
+"""Rejected by a refresh that skipped the reasons. `ClassTables.table` never returns this code."""
 INVALID_REQUEST: Final = 249
 UNREGISTERED: Final = 250
 CLOSED: Final = 251
@@ -64,6 +66,7 @@ class ClassTable:
         self.has_families = len(pod_class.asks) > 1
         self.has_settled = False
         self.has_told = False
+        self.has_unexplained = False
         self.settled: Bool = np.zeros(rows, np.bool_)
         self.agreed: Bool = np.zeros(rows, np.bool_)
         self.has_proved = False
@@ -103,6 +106,14 @@ class ClassTable:
         self.unresolvable[rows] = verdicts.unresolvable
         left: Rows = rows[passes]
         return left
+
+    def reject_unexplained(self, rows: Rows) -> None:
+        """Reject these rows, leaving their reasons to a later refresh."""
+        self.forget_exact(rows)
+        self.forget_told(rows)
+        self.code[rows] = UNEXPLAINED
+        self.rank[rows] = _NOWHERE
+        self.has_unexplained = True
 
     def lasting(self, below: int) -> Bool:
         """Return which of the first `below` rows a plugin rejects as unresolvable."""

@@ -26,7 +26,7 @@ from springtide.engine.placement.rejections import RejectionBuilder
 from springtide.engine.placement.result import Placement
 from springtide.engine.placement.table import EXACT, FITS, ClassTable
 from springtide.engine.scheduler.framework.framework import Framework
-from springtide.model.columns import Rows
+from springtide.model.columns import Float32, Rows
 from springtide.model.device import Allocation, DeviceShare, DeviceView
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
@@ -104,7 +104,16 @@ class ClassTables:
 
     def table(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table, up to date with the ledger."""
-        table = self._refreshed(pod_class)
+        table = self._feasible(pod_class, with_reasons=True)
+        self._refresher.explain(table)
+        return table
+
+    def ranks(self, pod_class: PodClass) -> Float32:
+        """Return the table's `rank`, without finding out why the other rows are rejected."""
+        return self._feasible(pod_class).rank
+
+    def _feasible(self, pod_class: PodClass, *, with_reasons: bool = False) -> ClassTable:
+        table = self._refreshed(pod_class, with_reasons=with_reasons)
         if self._extenders is not None and pod_class.appearance:
             self._run_extenders(table, self._extenders)
         return table
@@ -118,7 +127,7 @@ class ClassTables:
             [(table.pod_class, self._nodes(self._unchecked_rows(table))) for table in tables]
         )
 
-    def _refreshed(self, pod_class: PodClass) -> ClassTable:
+    def _refreshed(self, pod_class: PodClass, *, with_reasons: bool = True) -> ClassTable:
         """Return the refreshed table without calling extenders."""
         table = self._tables.get(pod_class)
         position = self.ledger.changes.position
@@ -128,7 +137,7 @@ class ClassTables:
             table = self._new(pod_class)
         else:
             self._tables.move_to_end(pod_class)
-        self._refresher.refresh(table)
+        self._refresher.refresh(table, with_reasons=with_reasons)
         return table
 
     def _new(self, pod_class: PodClass) -> ClassTable:
@@ -161,7 +170,7 @@ class ClassTables:
 
     def place(self, pod_class: PodClass, row: int) -> Placement | Rejection:
         """Return the exact placement on a row, or the rejection."""
-        table = self.table(pod_class)
+        table = self._feasible(pod_class)
         if table.code[row] != FITS:
             return self.refusal(pod_class, row)
         result = self.allocate(pod_class, row)
