@@ -5,6 +5,7 @@ import json
 import random
 from pathlib import Path
 
+import pytest
 import yaml as pyyaml
 
 from springtide.wire import yaml
@@ -57,6 +58,15 @@ def test_randomly_edited_documents_are_read_alike():
     for _ in range(800):
         data = random_text(rng)
         assert outcome(data, is_fast=True) == outcome(data, is_fast=False), data
+
+
+@pytest.mark.parametrize(
+    "word", ["7", "017", "0x1f", "1_000", "39.20", "1e3", "1e400", ".inf", ".nan", "null", "off"]
+)
+def test_plain_scalars_are_read_alike(word):
+    data = f"a: {word}\n".encode()
+
+    assert outcome(data, is_fast=True) == outcome(data, is_fast=False)
 
 
 def test_a_recorded_dump_takes_the_fast_path():

@@ -2,19 +2,23 @@
 
 libyaml produces the events, which this module and `yaml_scalars` interpret. As in kubectl, merge
 keys apply in document order. Unlike kubectl, a duplicate key is an error.
+
+PyYAML is imported on first use: it is slow to import, and JSON and simple YAML do not need it.
 """
 
 import base64
 import binascii
 import math
 from collections.abc import Iterator
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
-import yaml
 from msgspec import Struct
 
 from springtide.wire.errors import MalformedDocumentError
 from springtide.wire.yaml_scalars import Scalar, as_json, as_key, resolve_scalar
+
+if TYPE_CHECKING:
+    import yaml
 
 DEPTH_MAX: Final = 200
 NODES_MAX: Final = 10_000_000
@@ -24,7 +28,6 @@ _VALUE_BYTES: Final = 16
 
 Plain = Scalar | dict[str, "Plain"] | list["Plain"]
 
-_LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TAG: Final = "tag:yaml.org,2002:"
 _MERGE: Final = "<<"
 _RENDER: Final = "If this is a template, render it first, for example with `helm template`."
@@ -86,6 +89,8 @@ def load_documents(
 
     If `repeated` is given, duplicate keys are appended to it and the last value wins.
     """
+    import yaml  # noqa: PLC0415
+
     try:
         found = _documents(data, source, repeated, limits or YamlLimits())
         return [each for each in found if each.value is not None]
@@ -100,19 +105,29 @@ def load_documents(
 def _documents(
     data: bytes, source: str, repeated: DuplicateKeys | None, limits: YamlLimits
 ) -> Iterator[YamlDocument]:
-    builder: _Builder | None = None
-    for event in yaml.parse(data, Loader=_LOADER):
+    import yaml  # noqa: PLC0415
+
+    builder = _Builder(source, repeated, limits)
+    for event in yaml.parse(data, Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
+        assert event.start_mark is not None
+        line = event.start_mark.line + 1
         match event:
-            case yaml.DocumentStartEvent():
-                builder = _Builder(source, repeated, limits)
+            case yaml.ScalarEvent():
+                builder.take_scalar(event, line)
+            case yaml.MappingStartEvent():
+                builder.enter({}, event.anchor, line)
+            case yaml.SequenceStartEvent():
+                builder.enter([], event.anchor, line)
+            case yaml.CollectionEndEvent():
+                builder.leave()
+            case yaml.AliasEvent():
+                assert event.anchor is not None
+                builder.take_alias(event.anchor, line)
             case yaml.DocumentEndEvent():
-                assert builder is not None
                 yield builder.document()
-            case yaml.StreamStartEvent() | yaml.StreamEndEvent():
-                pass
+                builder = _Builder(source, repeated, limits)
             case _:
-                assert builder is not None
-                builder.take(event)
+                pass
 
 
 class _Frame(Struct, kw_only=True):
@@ -146,31 +161,14 @@ class _Builder:
     def document(self) -> YamlDocument:
         return YamlDocument(value=self._root, line=self._line, lines=self._lines)
 
-    def take(self, event: yaml.Event) -> None:
-        """Process one parser event."""
-        assert event.start_mark is not None
-        line = event.start_mark.line + 1
-        match event:
-            case yaml.ScalarEvent():
-                self._take_scalar(event, line)
-            case yaml.MappingStartEvent():
-                self._enter({}, event.anchor, line)
-            case yaml.SequenceStartEvent():
-                self._enter([], event.anchor, line)
-            case yaml.AliasEvent():
-                assert event.anchor is not None
-                self._take_alias(event.anchor, line)
-            case _:
-                self._leave()
-
-    def _enter(self, value: dict[str, Plain] | list[Plain], anchor: str | None, line: int) -> None:
+    def enter(self, value: dict[str, Plain] | list[Plain], anchor: str | None, line: int) -> None:
         self._nest(1, line)
         if anchor is not None:
             self._anchors[anchor] = None
         self._open.append(_Frame(value=value, line=line, size_before=self._size, anchor=anchor))
         self._size += _VALUE_BYTES
 
-    def _leave(self) -> None:
+    def leave(self) -> None:
         frame = self._open.pop()
         if frame.anchor is not None:
             size = self._size - frame.size_before
@@ -186,7 +184,7 @@ class _Builder:
         if self._open:
             self._open[-1].height = max(self._open[-1].height, height + 1)
 
-    def _take_alias(self, anchor: str, line: int) -> None:
+    def take_alias(self, anchor: str, line: int) -> None:
         if anchor not in self._anchors:
             reason = f'the alias "*{anchor}" refers to an undefined anchor.'
             raise _malformed(self._source, line, reason, f'Define "&{anchor}" first.')
@@ -206,7 +204,7 @@ class _Builder:
         self._nest(height, line)
         self._put(value, line)
 
-    def _take_scalar(self, event: yaml.ScalarEvent, line: int) -> None:
+    def take_scalar(self, event: "yaml.ScalarEvent", line: int) -> None:
         size = _VALUE_BYTES + len(event.value.encode())
         self._size += size
         is_key = self._expects_key()
@@ -272,7 +270,7 @@ class _Builder:
             for key in each:
                 self._lines[id(into), key] = self._lines.get((id(each), key), line)
 
-    def _scalar(self, event: yaml.ScalarEvent, line: int) -> Scalar:
+    def _scalar(self, event: "yaml.ScalarEvent", line: int) -> Scalar:
         tag = (event.tag or "").removeprefix(_TAG)
         value = _resolve(event.value, tag=tag, is_plain=event.implicit[0])
         if isinstance(value, _TypeMismatch):
@@ -323,7 +321,7 @@ def _decode_base64(text: str) -> str | _TypeMismatch:
         return _TypeMismatch("base64-encoded UTF-8")
 
 
-def _not_yaml(error: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocumentError:
+def _not_yaml(error: "yaml.MarkedYAMLError", data: bytes, source: str) -> MalformedDocumentError:
     mark = error.problem_mark or error.context_mark
     line = mark.line + 1 if mark is not None else 1
     lines = data.splitlines()

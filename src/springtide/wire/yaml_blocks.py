@@ -7,6 +7,7 @@ collection leaves a fragment that does not parse. Then, as for aliases and error
 reads the whole stream, so both always give the same result.
 """
 
+import math
 import re
 from collections.abc import Iterable, Iterator
 from functools import cache, cached_property, lru_cache
@@ -16,13 +17,15 @@ from msgspec.json import encode
 
 from springtide.wire import yaml
 from springtide.wire.errors import MalformedDocumentError
-from springtide.wire.yaml_scalars import resolve_scalar
+from springtide.wire.yaml_scalars import as_json, resolve_scalar
 
 _CACHE_ENTRIES: Final = 8192
 _CACHED_BYTES_MAX: Final = 4096
 _INDENT_MAX: Final = 48
 # Each column can open a map and a list.
 _FRAGMENT_DEPTH_MAX: Final = yaml.DEPTH_MAX - 2 * (_INDENT_MAX + 1)
+_FRAGMENT_BYTES_MAX: Final = 2 * yaml.NODES_MAX
+"""A larger fragment may have too many values, and would then be parsed twice to report that."""
 
 _WORD: Final = rb"[\w./][!-~]{0,500}"
 _KEY: Final = rb"%s:[ \n]" % _WORD
@@ -120,7 +123,7 @@ def _boundaries(indent: int, *, is_list: bool) -> re.Pattern[bytes]:
 def _entry(text: bytes) -> tuple[bytes, bytes]:
     """Return the key and the value of an entry as JSON; a list item has an empty key."""
     if (found := _SCALAR_ENTRY.fullmatch(text)) and (key := _string(found[1])):
-        if value := found[3] or _string(found[2]):
+        if value := found[3] or _scalar(found[2]):
             return key, value
     elif (found := _BLOCK_ENTRY.match(text)) and (key := _string(found[1])):
         return key, _block(text[found.end() :])
@@ -145,7 +148,15 @@ def _string(word: bytes) -> bytes | None:
     return encode(value) if isinstance(value, str) else None
 
 
+def _scalar(word: bytes) -> bytes | None:
+    """Return a plain scalar as JSON, unless it is infinite or not a number."""
+    value = resolve_scalar(word.decode())
+    return None if isinstance(value, float) and not math.isfinite(value) else encode(as_json(value))
+
+
 def _parse(text: bytes) -> yaml.Plain:
+    if len(text) > _FRAGMENT_BYTES_MAX:
+        raise _NeedsFullParserError
     limits = yaml.YamlLimits(depth=_FRAGMENT_DEPTH_MAX, alias_bytes=0)
     found = yaml.load_documents(text, "", limits=limits)
     if len(found) != 1:

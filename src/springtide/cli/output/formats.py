@@ -4,24 +4,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal
 
 import msgspec
-import yaml
 
 from springtide.apps.plan.report import PlanReport
-from springtide.base.escaping import escape_controls, escape_lines
+from springtide.base.escaping import escape_controls
 
 INDENT: Final = 2
-# Disables line folding; libyaml does not accept infinity.
 LINE_MAX: Final = 1_000_000
-
-
-def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
-    # Only in double quotes do the escapes that `Terminal` writes keep their meaning.
-    style = None if escape_lines(text) == text else '"'
-    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
-
-
-_Dumper: Any = type("_Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
-_Dumper.add_representer(str, _represent_text)
+"""Disables line folding in YAML; libyaml does not accept infinity."""
 
 
 def as_json(report: msgspec.Struct) -> str:
@@ -29,14 +18,7 @@ def as_json(report: msgspec.Struct) -> str:
 
 
 def as_yaml(report: msgspec.Struct) -> str:
-    text = yaml.dump(
-        msgspec.to_builtins(report),
-        Dumper=_Dumper,
-        sort_keys=False,
-        allow_unicode=True,
-        width=LINE_MAX,
-    )
-    return str(text).rstrip("\n")
+    return as_documents([msgspec.to_builtins(report)], "yaml")
 
 
 def as_documents(
@@ -50,17 +32,10 @@ def as_documents(
     `is_compact` uses flow style for collections of scalars.
     """
     if output == "yaml":
-        dumped = (
-            yaml.dump(
-                each,
-                Dumper=_Dumper,
-                sort_keys=False,
-                allow_unicode=True,
-                width=LINE_MAX,
-                default_flow_style=None if is_compact else False,
-            )
-            for each in documents
-        )
+        # Imported late to keep start-up fast.
+        from springtide.cli.output.yaml_dumper import dump  # noqa: PLC0415
+
+        dumped = (dump(each, width=LINE_MAX, is_compact=is_compact) for each in documents)
         return "---\n".join(dumped).rstrip("\n")
     whole: Mapping[str, Any] = (
         documents[0]

@@ -1,0 +1,31 @@
+"""Writes YAML with PyYAML, which is slow to import."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import yaml
+
+from springtide.base.escaping import escape_lines
+
+
+def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
+    # Only in double quotes do the escapes that `Terminal` writes keep their meaning.
+    style = None if escape_lines(text) == text else '"'
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
+
+
+_Dumper: Any = type("_Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
+_Dumper.add_representer(str, _represent_text)
+
+
+def dump(document: Mapping[str, Any], *, width: int, is_compact: bool) -> str:
+    """Format one document; `is_compact` uses flow style for collections of scalars."""
+    text: str = yaml.dump(
+        document,
+        Dumper=_Dumper,
+        sort_keys=False,
+        allow_unicode=True,
+        width=width,
+        default_flow_style=None if is_compact else False,
+    )
+    return text
