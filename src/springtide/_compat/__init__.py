@@ -3,10 +3,11 @@
 Only this import hook is loaded at start-up. The alias table is read when a lookup fails.
 """
 
+import os
 import sys
 from collections.abc import Sequence
 from functools import partial
-from importlib.machinery import ModuleSpec, PathFinder
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
 
@@ -19,7 +20,7 @@ class AliasFinder:
     ) -> ModuleSpec | None:
         if not name.startswith("springtide.") or name.startswith(__name__):
             return None
-        spec = PathFinder.find_spec(name, path, target)
+        spec = _source_spec(name, path) or PathFinder.find_spec(name, path, target)
         if spec is None or spec.loader is None:
             from springtide._compat.aliases import moved_module_spec  # noqa: PLC0415
 
@@ -43,6 +44,21 @@ def deprecated_attribute(module: str, name: str, stacklevel: int = 2) -> object:
     from springtide._compat.aliases import resolve  # noqa: PLC0415
 
     return resolve(module, name, stacklevel + 1)
+
+
+def _source_spec(name: str, path: Sequence[str] | None) -> ModuleSpec | None:
+    """Find a source file directly, without the directory listings that `PathFinder` makes."""
+    tail = name.rpartition(".")[2]
+    # On a case-insensitive file system, a class name must not match its module's file.
+    if not path or not tail.islower():
+        return None
+    stem = f"{path[0]}{os.sep}{tail}"
+    for file, locations in ((f"{stem}{os.sep}__init__.py", [stem]), (f"{stem}.py", None)):
+        if os.access(file, os.R_OK):
+            spec = ModuleSpec(name, SourceFileLoader(name, file), origin=file)
+            spec.submodule_search_locations, spec.has_location = locations, True
+            return spec
+    return None
 
 
 def _create_module(spec: ModuleSpec) -> ModuleType:

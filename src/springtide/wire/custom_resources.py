@@ -13,7 +13,7 @@ from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.problem import InputProblem
 from springtide.wire import strict
-from springtide.wire.config import nodegroups, profile_schema, profiles
+from springtide.wire.config import nodegroups, profile_schema
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 
@@ -70,6 +70,9 @@ class CustomResourceCollector:
                 )
 
     def _take_profile(self, value: object, origin: Origin) -> None:
+        # Imported late to keep start-up fast.
+        from springtide.wire.config import profiles  # noqa: PLC0415
+
         try:
             profile = profiles.read_device_profile(value, origin=origin)
             if profile.name in self.profiles:

@@ -62,6 +62,17 @@ def test_offline_work_loads_nothing_that_talks_to_servers(arguments: list[str]) 
     assert packages.isdisjoint(ONLINE - {"ssl", "asyncio"})
 
 
+def test_a_simple_plan_loads_no_unused_features() -> None:
+    script = SCRIPT.replace('name.partition(".")[0]', "name")
+    arguments = [sys.executable, "-c", script, "plan", ROOT / "examples" / "warm-group"]
+
+    modules = subprocess.run(arguments, capture_output=True, check=True, text=True).stderr.split()
+
+    assert "springtide.engine.scaleup.planner" in modules
+    unused = {"yaml", "springtide.engine.headroom", "springtide.engine.scheduler.dra.allocator"}
+    assert unused.isdisjoint(modules)
+
+
 def test_a_benchmark_loads_what_draws_and_what_spreads_only_if_asked() -> None:
     example = ROOT / "examples" / "own-trace"
     lists = ["--nodes", str(example / "nodes.csv"), "--pods", str(example / "pods.csv")]

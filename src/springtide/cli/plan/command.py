@@ -215,7 +215,10 @@ def plan(
         _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported late to keep --help fast.
+    # Imported late to keep --help fast. numpy loads faster here than inside a deep chain of
+    # imports, where CPython maps and unmaps a chunk of its frame stack hundreds of times.
+    import numpy as np  # noqa: F401, PLC0415
+
     from springtide.cli.plan import run  # noqa: PLC0415
 
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)

@@ -6,9 +6,6 @@ from collections.abc import Sequence
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.engine.headroom.compute import is_node_local
-from springtide.engine.headroom.exact import ExactHeadroom
-from springtide.engine.headroom.vectorized import vectorized_headroom
 from springtide.engine.placement.classes import PodClassifier, without_quota
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Int64, Rows
@@ -20,6 +17,11 @@ def upper_bounds(
     pods: Sequence[Pod], domains: Sequence[Rows], tables: ClassTables, classifier: PodClassifier
 ) -> list[int]:
     """Return for each domain its headroom for the pods, ignoring affinity, claims and quotas."""
+    # Imported late to keep start-up fast: only gangs with a topology constraint need these.
+    from springtide.engine.headroom.compute import is_node_local  # noqa: PLC0415
+    from springtide.engine.headroom.exact import ExactHeadroom  # noqa: PLC0415
+    from springtide.engine.headroom.vectorized import vectorized_headroom  # noqa: PLC0415
+
     relaxed = (
         replace(
             pod,
