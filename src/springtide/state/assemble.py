@@ -68,13 +68,16 @@ def assemble(
     pods_on: dict[str, list[Pod]] = defaultdict(list)
     # One pass: the pods of a large cluster do not fit in the CPU's cache.
     for pod, place in placed:
-        pods_on[place].append(pod)
+        if pod.is_daemon or pod.is_mirror:
+            pods_on[place].append(pod)
         charges = charges_of(pod, families, quotas=ledger.quotas) if found.quotas else ()
         if (row := ledger.rows.get(place)) is None:
             ledger.quotas.stand(pod.namespace, charges)
             continue
         shares = shares_of(ledger, pod, row, families, problems)
-        presence = presence_of(pod, read_keys, with_preferences=with_preferences)
+        presence = None
+        if with_preferences or read_keys is not None:
+            presence = presence_of(pod, read_keys, with_preferences=with_preferences)
         holdings.append(bound_holding(pod, row, shares=shares, presence=presence, charges=charges))
         if not shares:
             without_shares.append((pod, place))

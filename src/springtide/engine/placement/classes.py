@@ -229,6 +229,10 @@ def bound_holding(
     charges: AmountList = (),
 ) -> Holding:
     """Return a bound pod's holding, with the given shares, presence and quota charges."""
+    if pod.resize is None and not pod.spec.volumes and not charges:
+        return replace(
+            _plain_holding(pod.spec), uid=pod.uid, row=row, shares=shares, presence=presence
+        )
     return Holding(
         uid=pod.uid,
         row=row,
@@ -242,3 +246,10 @@ def bound_holding(
         namespace=pod.namespace if charges else "",
         charges=charges,
     )
+
+
+@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
+def _plain_holding(spec: PodSpec) -> Holding:
+    """Return the part of a holding that all pods of a spec share."""
+    amounts, ports, unstated = held_amounts(spec), pod_host_ports(spec), nonzero_surplus(spec)
+    return Holding(uid="", row=0, amounts=amounts, ports=ports, unstated=unstated)

@@ -64,7 +64,8 @@ class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
 class TemplateInputs(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster state that templates are built from.
 
-    `registered`, `pods_on` and `slices_on` are keyed by node name. `devices` has the DRA objects.
+    `registered`, `pods_on` and `slices_on` are keyed by node name. Only the DaemonSet and mirror
+    pods in `pods_on` are used. `devices` has the DRA objects.
     """
 
     registered: Mapping[str, Mapping[str, Inventory | Rejection]]

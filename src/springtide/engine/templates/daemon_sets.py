@@ -33,9 +33,10 @@ def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[Daem
     """Return the given DaemonSets, plus those reconstructed from pods."""
     found = {(item.namespace, item.name): item for item in objects}
     # During a rollout the pods of one DaemonSet differ; the newest shows what a new node gets.
-    daemons = sorted((pod for pod in pods if pod.is_daemon), key=lambda pod: pod.name)
+    daemons = [pod for pod in pods if pod.owner is not None and pod.owner.kind == "DaemonSet"]
+    daemons.sort(key=lambda pod: pod.name)
     for pod in sorted(daemons, key=lambda pod: pod.created, reverse=True):
-        if pod.owner is None or pod.owner.kind != "DaemonSet" or pod.is_finished:
+        if pod.owner is None or pod.is_finished:
             continue
         key = (pod.namespace, pod.owner.name)
         if key not in found:

@@ -34,9 +34,11 @@ def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare
 def _single_grant(grant: DeviceGrant, inventory: Inventory) -> tuple[DeviceShare, ...]:
     """Handle the usual case, which needs no peak over containers."""
     shares: tuple[DeviceShare, ...] = ()
-    for position in positions(inventory).get(grant.device_id, ()):
-        mode = inventory.devices[position].mode
-        shares += _interned_share(position, grant.memory_mib, grant.cores, mode)
+    device_id = grant.device_id
+    # For one ID, a scan is cheaper than hashing the inventory to find its index.
+    for position, device in enumerate(inventory.devices):
+        if device.id == device_id:
+            shares += _interned_share(position, grant.memory_mib, grant.cores, device.mode)
     return shares
 
 

@@ -15,8 +15,8 @@ Grants = tuple[DeviceGrant, ...]
 
 def has_failed_bind(pod: Pod) -> bool:
     """Return whether the pod is pending again after a failed bind."""
-    is_failed = pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
-    return is_failed and not pod.node_name and pod.phase == "Pending"
+    is_pending = not pod.node_name and pod.phase == "Pending"
+    return is_pending and pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
 
 
 def realign_grants(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[Grants, ...]:

@@ -109,7 +109,8 @@ class ObjectCollector:
             read = items.popleft()
             if isinstance(read, schema.Pod) and read.api_version == "v1" and read.metadata.name:
                 self._count("Pod", source)
-                self._store(read, source, "", None)
+                name = f"Pod/{namespace_of(read.metadata)}/{read.metadata.name}"
+                self._store(read, source, name, None)
                 continue
             kind, group, at = type(read).__name__, group_of(read.api_version), f"items[{index}]"
             if (group, kind) in DECODERS or not read.api_version:
@@ -238,7 +239,7 @@ class ObjectCollector:
                 used[prefix] += 1
                 name = f"{prefix}new{used[prefix] if used[prefix] > 1 else ''}"
                 renamed = replace(read, metadata=replace(read.metadata, name=name))
-            self._store(renamed, source, "", raw)
+            self._store(renamed, source, name_of(renamed, ""), raw)
 
     def _expand_workloads(self) -> None:
         # Imported late to keep start-up fast for inputs without workloads.
@@ -282,12 +283,11 @@ class ObjectCollector:
     ) -> None:
         self._count(kind, source)
         if read.metadata.name or not read.metadata.generate_name:
-            self._store(read, source, at, raw)
+            self._store(read, source, name_of(read, at), raw)
         else:
             self._unnamed.append((read, source, raw))
 
-    def _store(self, read: AnyObject, source: str, at: str, raw: msgspec.Raw | None) -> None:
-        name = name_of(read, at)
+    def _store(self, read: AnyObject, source: str, name: str, raw: msgspec.Raw | None) -> None:
         try:
             is_new = self._keep(read, source, raw)
         except MalformedObjectError as error:

@@ -46,12 +46,11 @@ def to_spec(
 ) -> PodSpec:
     """Return the interned model spec, or raise MalformedObjectError."""
     key = _key(read, is_manifest=is_manifest)
-
-    def make() -> PodSpec:
-        result = _SpecConverter(read, parts, path=path, is_manifest=is_manifest).spec()
-        return apply_request_defaults(result) if is_manifest else result
-
-    return parts.spec(key, make)
+    spec = parts.known_spec(key)
+    if spec is None:
+        made = _SpecConverter(read, parts, path=path, is_manifest=is_manifest).spec()
+        spec = parts.intern_spec(key, apply_request_defaults(made) if is_manifest else made)
+    return spec
 
 
 def _key(read: schema.PodSpec, *, is_manifest: bool) -> Hashable:
@@ -59,7 +58,7 @@ def _key(read: schema.PodSpec, *, is_manifest: bool) -> Hashable:
     return fragment_key(
         (
             [*map(_CONTAINER_KEY, read.containers)],
-            [*map(_CONTAINER_KEY, read.init_containers)],
+            read.init_containers and [*map(_CONTAINER_KEY, read.init_containers)],
             read.node_selector,
             read.affinity,
             read.tolerations,

@@ -3,7 +3,8 @@
 A stored pod is converted as is. A manifest, which has no UID or status, gets admission defaults.
 """
 
-from functools import lru_cache
+from functools import lru_cache, partial
+from operator import attrgetter
 from typing import Final
 
 from msgspec import Raw
@@ -26,6 +27,7 @@ SCHEDULED: Final = "PodScheduled"
 DISRUPTED: Final = "DisruptionTarget"
 PREEMPTED: Final = "PreemptionByScheduler"
 
+_STATUS_KEY: Final = attrgetter("name", "allocated_resources", "resources")
 _NO_STATUS: Final = schema.PodStatus()
 _NO_CONDITION: Final = schema.Condition()
 
@@ -46,6 +48,7 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
         spec = merge_label_keys(spec, metadata.labels)
     unscheduled = _unscheduled(status.conditions)
     owner, claims = to_owner(metadata), status.resource_claim_statuses
+    init_statuses, deleted = status.init_container_statuses, metadata.deletion_timestamp or ""
     return Pod(
         namespace=namespace,
         name=metadata.name,
@@ -61,16 +64,16 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
         started=status.start_time or "",
         scheduled_reason=unscheduled.reason,
         scheduled_message=unscheduled.message,
-        is_terminating=bool(metadata.deletion_timestamp),
-        is_preempted=bool(metadata.deletion_timestamp) and _is_preempted(status.conditions),
-        is_init_done=_is_init_done(status.init_container_statuses),
+        is_terminating=deleted != "",
+        is_preempted=_is_preempted(status.conditions) if deleted else False,
+        is_init_done=_is_init_done(init_statuses) if init_statuses else False,
         resize=to_resize(status, spec, parts),
         made_claims=tuple((each.name, each.resource_claim_name or "") for each in claims)
         if claims
         else (),
         priority_class=read.spec.priority_class_name,
         has_deadline=read.spec.active_deadline_seconds is not None,
-        deleted=metadata.deletion_timestamp or "",
+        deleted=deleted,
         grace_s=read.spec.termination_grace_period_seconds,
         local_volumes=_local_volumes(read.spec.volumes),
         gang_links=gang_links(metadata, read.spec, owner),
@@ -116,7 +119,7 @@ def _is_preempted(conditions: tuple[schema.Condition, ...]) -> bool:
 
 
 def _is_init_done(statuses: tuple[schema.ContainerStatus, ...]) -> bool:
-    return bool(statuses) and all(
+    return all(
         each.state.terminated is not None and each.state.terminated.exit_code == 0
         for each in statuses
     )
@@ -130,15 +133,22 @@ def to_resize(status: schema.PodStatus, spec: PodSpec, parts: DecodeCache) -> Po
     """
     is_infeasible = _is_infeasible(status.conditions)
     statuses = status.container_statuses + status.init_container_statuses
+    if not (is_infeasible or _reports_resources(status, statuses)):
+        return None
     reported = fragment_key(
-        (
-            [(each.name, each.allocated_resources, each.resources) for each in statuses],
-            status.allocated_resources,
-            status.resources,
-        )
+        ([*map(_STATUS_KEY, statuses)], status.allocated_resources, status.resources)
     )
     key = spec, reported, is_infeasible
-    return parts.resize(key, lambda: _resize(status, spec, parts, is_infeasible=is_infeasible))
+    return parts.resize(key, partial(_resize, status, spec, parts, is_infeasible=is_infeasible))
+
+
+def _reports_resources(
+    status: schema.PodStatus, statuses: tuple[schema.ContainerStatus, ...]
+) -> bool:
+    for each in statuses:
+        if each.resources or each.allocated_resources:
+            return True
+    return bool(status.resources or status.allocated_resources)
 
 
 def _resize(
