@@ -184,7 +184,7 @@ class DeviceColumns:
 
     def _kind_of(self, inventory: Inventory) -> int:
         """Return the inventory's index in `kinds`, adding it if it is new."""
-        key = tuple(map(_KEY_WITHOUT_ID, inventory.devices))
+        key = tuple([_KEY_WITHOUT_ID(device) for device in inventory.devices])
         code = self._kind_codes.get(key)
         if code is None:
             code = self._kind_codes[key] = len(self.kinds)
