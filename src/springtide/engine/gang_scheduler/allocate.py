@@ -89,7 +89,7 @@ def allocate_job(
 
 def allocate_best(session: Session, job: Job, task: Task, scores: Float64) -> Assignment | None:
     """Assign a task to the row with the highest score that takes it."""
-    order = session.tie_order
+    order = session.wanted.order(job)
     scores = scores.take(order)
     while len(scores) and scores.item(best := scores.argmax()) > NO_FIT:
         if assignment := session.allocate(job, task, order.item(best)):

@@ -101,6 +101,9 @@ class _Cycle:
         for job in self._in_order(jobs):
             if waiting := self._allocate(job):
                 session.waiting[job.key] = waiting
+                if job.minimum > 1 and session.preference(job).rows:
+                    lost = sum(not session.can_return(job, t) for t in job.pending if t.count)
+                    session.wanted.claim_substitutes(session.candidates(job, job.pending[-1]), lost)
 
     def make_room(self) -> None:
         session, reservations = self._session, self._reservations

@@ -15,6 +15,7 @@ from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidat
 from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
+from springtide.engine.gang_scheduler.wanted import WantedRows
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables
@@ -164,26 +165,13 @@ class Session:
         return frozenset(row for row, node in enumerate(self.npu) if node and node.is_subhealthy)
 
     @cached_property
-    def wanted(self) -> Float64:
-        """Return how much each row is wanted back: 1 for each pending job, plus a fraction.
-
-        The fraction is for ranks that were scaled in. Demand tends to repeat, so the rank that
-        started longest ago is expected back first.
-        """
-        wanted = np.zeros(self.ledger.count)
-        for job in self.jobs.values():
-            if job.pending and (rows := self.preference(job).rows):
-                wanted[[rows[task.rank] for task in job.pending if task.rank in rows]] += 1
-        ages_s = np.zeros(self.ledger.count)
+    def wanted(self) -> WantedRows:
+        """Return the rows that pending and scaled-in ranks want back."""
+        absent_s: dict[int, float] = {}
         for node, started_s in self.history.cache.absent(self.jobs.values()):
             if (row := self.ledger.rows.get(node)) is not None:
-                ages_s[row] = max(ages_s[row], self.now_s - started_s)
-        return wanted + ages_s / (float(ages_s.max(initial=0)) + 1)
-
-    @cached_property
-    def tie_order(self) -> Rows:
-        """Return all rows in the order that breaks ties: wanted nodes last, otherwise by name."""
-        return self.by_name[np.argsort(self.wanted[self.by_name], kind="stable")]
+                absent_s[row] = max(absent_s.get(row, 0), self.now_s - started_s)
+        return WantedRows(self.jobs.values(), self.preference, absent_s, self.by_name)
 
     def allocate(self, job: Job, task: Task, row: int, *, block: int = -1) -> Assignment | None:
         """Assign a task to a row and choose its devices. Return None if it does not fit."""

@@ -147,7 +147,7 @@ class _Search:
             for index, task in self._pending.items()
             if task.rank in preference.rows
         }
-        self._wanted = session.wanted.copy()
+        self._wanted = session.wanted.costs(job)
         self._wanted[list(self._previous.values())] -= 1
 
     def run(self) -> dict[str, int] | str:

@@ -371,3 +371,37 @@ def test_random_workloads_settle_with_whole_gangs_and_distinct_chips(seed):
         )
     assert cluster.chip_users()
     assert (result.assignments, result.evictions) == ((), ())
+
+
+def test_a_displaced_gang_takes_the_last_ranks_of_the_gang_evicted_after_it():
+    cluster = cluster_of(7)
+    cluster.add_job("large", 5)
+    cluster.add_job("small", 2)
+    cluster.cycle()
+    cluster.add_job("high", 2, spec=HIGH, **ELASTIC)
+    cluster.cycle()
+    cluster.add_job("high", 3, spec=HIGH, **ELASTIC)
+    cluster.add_job("small", 2)
+
+    cluster.cycle()
+    cluster.cycle()
+
+    assert sorted(cluster.nodes_of("small")) == ["n03", "n04"]
+
+
+def test_a_new_job_leaves_a_waiting_gang_the_node_that_it_would_take_instead_of_a_lost_one():
+    cluster = cluster_of(5)
+    cluster.add_job("gang", 3)
+    cluster.cycle()
+    cluster.delete_pods("gang")
+    for rank in (0, 1):
+        node = {"nodeSelector": {"kubernetes.io/hostname": f"n0{rank}"}}
+        cluster.add_job(f"busy{rank}", spec=node)
+    cluster.add_node("n05")
+    cluster.cycle()
+    cluster.add_job("gang", 5)
+    cluster.add_job("new")
+
+    cluster.cycle()
+
+    assert cluster.nodes_of("new") == ["n05"]

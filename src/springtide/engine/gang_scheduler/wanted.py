@@ -1,0 +1,74 @@
+"""How much other ranks want each node back. This only breaks ties between equally good nodes."""
+
+from collections.abc import Callable, Collection, Mapping
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+
+from springtide.engine.gang_scheduler.policy import Preference
+from springtide.model.columns import Float64, Rows
+from springtide.model.gang_job import Job
+
+_RANK_WEIGHT: Final = 1e-3
+
+
+class WantedRows:
+    """The claims of one cycle. `absent_s` is how long ago a scaled-in rank started on a row."""
+
+    def __init__(
+        self,
+        jobs: Collection[Job],
+        preference: Callable[[Job], Preference],
+        absent_s: Mapping[int, float],
+        by_name: Rows,
+    ) -> None:
+        self._jobs = jobs
+        self._preference = preference
+        self._by_name = by_name
+        self._pending = np.zeros(len(by_name))
+        for job in jobs:
+            if job.pending and (rows := preference(job).rows):
+                self._pending[[rows[task.rank] for task in job.pending if task.rank in rows]] += 1
+        # Demand tends to repeat, so the rank that started longest ago is expected back first.
+        self._expected = np.zeros(len(by_name))
+        self._expected[list(absent_s)] = list(absent_s.values())
+        self._expected /= self._expected.max(initial=0) + 1
+        self._substitutes = np.zeros(len(by_name), np.bool_)
+        self._orders: dict[tuple[bool, bool], Rows] = {}
+
+    def claim_substitutes(self, rows: Rows, count: int) -> None:
+        """Mark the rows that a waiting gang would take in place of `count` lost nodes."""
+        rows = rows[(self._pending[rows] == 0) & ~self._substitutes[rows]]
+        self._substitutes[rows[self._expected[rows].argsort(kind="stable")[:count]]] = True
+        self._orders.clear()
+
+    def costs(self, job: Job) -> Float64:
+        """Return a new array by row: 1 for each pending job that wants it, plus a fraction."""
+        costs = self._pending + self._expected
+        if self._preference(job).previous:
+            return costs + self._rank_costs if job.minimum > 1 else costs
+        if self._substitutes.any():
+            # A new job that must take a substitute leaves the gang those that it can keep longest.
+            costs[self._substitutes] = 2 - costs[self._substitutes]
+            costs[self._pending > 0] += 2
+        return costs
+
+    def order(self, job: Job) -> Rows:
+        """Return all rows by cost, then by name."""
+        kind = bool(self._preference(job).previous), job.minimum > 1
+        if kind not in self._orders:
+            self._orders[kind] = self._by_name[
+                self.costs(job)[self._by_name].argsort(kind="stable")
+            ]
+        return self._orders[kind]
+
+    @cached_property
+    def _rank_costs(self) -> Float64:
+        """Return costs that make a gang displace another's last ranks, and so whole blocks."""
+        costs = np.zeros(len(self._by_name))
+        for job in self._jobs:
+            if job.minimum > 1:
+                rows = [row for _, row in sorted(self._preference(job).rows.items())]
+                costs[rows] = np.linspace(_RANK_WEIGHT, 0, len(rows))
+        return costs
