@@ -85,8 +85,7 @@ def _replay_victims(session: Session, name: str, recorded: Json) -> tuple[list[s
     We choose victims by gang instead of by card, so the sets themselves are not compared.
     """
     job = session.jobs[f"default/{name}"]
-    if not recorded.get("chipsPerCard") or not isinstance(session.policy(job), OrdinaryPolicy):
-        return [], "the plugin cannot preempt for this policy"
+    preempts = recorded.get("chipsPerCard") and isinstance(session.policy(job), OrdinaryPolicy)
     pods = [task.pod for each in session.jobs.values() for task in each.running]
     candidates = session.evaluate(job, job.pending[0])
     differences, skipped = [], ""
@@ -101,7 +100,9 @@ def _replay_victims(session: Session, name: str, recorded: Json) -> tuple[list[s
             rejection = candidates.rejection(row)
         if bool(rejection) != bool(victims):
             continue
-        if victims and job.is_distributed and session.input.npu_nodes[node].network_unhealthy:
+        if not (victims or preempts):
+            skipped = "the plugin cannot preempt for this policy"
+        elif victims and job.is_distributed and session.input.npu_nodes[node].network_unhealthy:
             skipped = "the plugin frees chips whose network is down"
         else:
             differences.append(f"{node} after evictions: {rejection or 'fits'}, recorded {victims}")

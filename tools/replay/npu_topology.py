@@ -51,9 +51,11 @@ def skip_reason(step: Step) -> str:
         is_only_ours = pending <= ours.keys() and pending.isdisjoint(theirs)
         if is_only_ours and job.labels.get("podgroup-sched-enable") == "true":
             return "the plugin never places a gang with the batch label"
-        if pending.intersection(step.recorded.get("deletedPods", ())):
-            return "the plugin deletes a replacement that is still pending"
+        if pending & theirs.keys() & set(step.recorded.get("deletedPods", ())):
+            return "the plugin places a pod that it has just deleted"
         if _is_split(step, job, theirs):
+            if job.running:
+                return "the plugin puts a replacement outside the super pod of its block"
             return "the plugin splits a block of a hard job"
         if is_only_ours and job.running and "select super pod failed" in errors:
             return "the plugin needs free nodes for pods that are running"

@@ -149,14 +149,14 @@ def _advance(session: Session, job: Job, record: FaultRecord) -> None:
 
 def _escalated(session: Session, job: Job, record: FaultRecord) -> Sequence[Task]:
     if record.pending_cycles == JOB_RESTART_CYCLES:
-        return job.running
+        return job.tasks
     with suppress(InvalidJobError):  # The allocate action reports it.
         if size := dict(session.policy(job).restart_stages).get(record.pending_cycles):
             # Ranks start at 1 if the master uses no accelerator.
             workers = (task for task in job.tasks if task.count)
             block_of = {task.rank: index // size for index, task in enumerate(workers)}
             blocks = {block_of[task.rank] for task in job.pending if task.count}
-            return [task for task in job.running if block_of.get(task.rank) in blocks]
+            return [task for task in job.tasks if block_of.get(task.rank) in blocks]
     return ()
 
 
@@ -168,19 +168,19 @@ def _restart(session: Session, job: Job, record: FaultRecord, tasks: Sequence[Ta
         for task in tasks
     )
     if scope is RestartScope.JOB or (has_master and scope is not RestartScope.POD_ONLY):
-        tasks = (*job.running, *job.failed)
+        tasks = (*tasks, *job.running, *job.failed)
     for task in tasks:
         record.deadlines.setdefault(task.pod.uid, session.now_s + record.grace_s)
 
 
 def _evict(session: Session, job: Job, record: FaultRecord) -> None:
-    tasks = (*job.running, *job.failed, *job.terminating)
+    tasks = (*job.tasks, *job.failed, *job.terminating)
     # Faulty pods go last, so that a scheduler that restarts midway finds the fault again.
     for task in sorted(tasks, key=lambda task: task.rank in record.faulty):
         deadline = record.deadlines.get(task.pod.uid)
         if deadline is None:
             continue
-        is_forced = session.now_s >= deadline or task.pod.is_finished
+        is_forced = session.now_s >= deadline or task.pod.is_finished or not task.pod.node_name
         if is_forced or not task.pod.is_terminating:
             session.evictions.append(
                 Eviction(
@@ -193,6 +193,7 @@ def _evict(session: Session, job: Job, record: FaultRecord) -> None:
             )
     # Pods that are about to go must not count towards the minimum of a new placement.
     staying = sum(task.pod.uid not in record.deadlines for task in job.running)
-    if job.pending and staying < min(len(job.running), job.minimum):
+    is_deleted = any(task.pod.uid in record.deadlines for task in job.pending)
+    if is_deleted or (job.pending and staying < min(len(job.running), job.minimum)):
         message = f"the job is restarting after {record.message}"
         session.waiting[job.key] = Waiting(WaitReason.RESTARTING, message)

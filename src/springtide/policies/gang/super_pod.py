@@ -49,10 +49,11 @@ class SuperPods(msgspec.Struct, frozen=True):
         )
         # The parameter-plane network is used only between super pods.
         needs_network = count > (config.super_pod_size if self.has_racks else block)
+        rack_stage = [(_RACK_RESTART_CYCLES, window)] if self.has_racks else []
         return TopologyPolicy(
             name=self.name,
             chips=WholeChips(self.layout, needs_network=needs_network),
-            restart_stages=((_RACK_RESTART_CYCLES, window), (_BLOCK_RESTART_CYCLES, block)),
+            restart_stages=(*rack_stage, (_BLOCK_RESTART_CYCLES, block)),
             block_size=block,
             arrange=blocks.in_racks if self.has_racks else blocks.in_super_pods,
             node_requirement=f"a SuperPodID{' and a RackID' * self.has_racks} in its device ConfigMap",

@@ -130,7 +130,9 @@ def test_a_replacement_without_a_node_restarts_the_job():
     *early, last = [cluster.cycle() for _ in range(JOB_RESTART_CYCLES)]
 
     assert not any(each.evictions for each in early)
-    assert ranks(last) == [0, 2]
+    assert ranks(last) == [0, 2, 1]
+    assert last.evictions[-1].is_forced
+    assert last.waiting["default/j"].reason is WaitReason.RESTARTING
     assert last.waiting["default/j"].reason is WaitReason.RESTARTING
 
 
