@@ -47,7 +47,7 @@ from springtide.wire.k8s.api_resources import (
 )
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.decode_cache import DecodeCache
-from springtide.wire.k8s.decoders import decode_node, decode_pod
+from springtide.wire.k8s.decoders import decode_node, decode_pod, node_of_device_pod
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
 from springtide.wire.k8s.pool_kinds import POOL_KINDS
 from springtide.wire.source import InputSource
@@ -61,6 +61,13 @@ _UNMERGED: Final = frozenset(
 _EMPTY: Final = DecodedInput()
 _DEFAULT_POLICIES: Final = PlacementPolicies()
 _DECODES_PER_CACHE: Final = 200_000
+
+
+class _Unreadable(msgspec.Struct, frozen=True):
+    """An object that cannot be decoded, and the node on which it may hold devices."""
+
+    error: str
+    node: str
 
 
 def watched_resources() -> tuple[ApiResource, ...]:
@@ -80,7 +87,8 @@ class ClusterInformers:
 
     `synced` is set once every kind has been listed, and `changed` by each event until `flush`.
     `on_pod` is called at once for each added or updated pod. `keeps_raws` is set if
-    the scheduler configuration in `files` has an HTTP extender.
+    the scheduler configuration in `files` has an HTTP extender. `unreadable_pods` has the nodes of
+    undecodable pods that may hold devices, as of the last `flush`.
     """
 
     def __init__(
@@ -104,6 +112,8 @@ class ClusterInformers:
         self._resources = tuple(watched_resources() if resources is None else resources)
         self._stale = dict.fromkeys(self._resources, "not listed yet")
         self._unreadable: dict[str, str] = {}
+        self._unreadable_on: dict[str, str] = {}
+        self.unreadable_pods: Mapping[str, str] = {}
         self._buffers: dict[ApiResource, dict[str, Any]] = {each: {} for each in self._resources}
         self._documents: dict[str, dict[tuple[ApiResource, str], bytes]] = {}
         self._decoded: dict[str, DecodedInput] = {}
@@ -135,6 +145,7 @@ class ClusterInformers:
     def flush(self) -> ClusterCache:
         """Apply the buffered events and return the cache."""
         self.changed.clear()
+        self.unreadable_pods = dict(self._unreadable_on)
         sections = set()
         for resource, buffer in self._buffers.items():
             if resource == NODES:
@@ -213,7 +224,7 @@ class ClusterInformers:
             return reader(data, self._decode_cache), data.copy() if self.keeps_raws else None
         except (SpringtideError, msgspec.MsgspecError) as error:
             # Returned, not raised: an informer does not report the deletion of a skipped object.
-            return str(error)
+            return _Unreadable(str(error), node_of_device_pod(data))
 
     async def _receive(
         self, resource: ApiResource, buffer: dict[str, Any], event: InformerEvent[Any]
@@ -223,9 +234,12 @@ class ClusterInformers:
             self._track(resource, event)
             return
         entry = None if isinstance(event, Deleted) else event.record
-        error = entry if isinstance(entry, str) else ""
+        error = entry.error if isinstance(entry, _Unreadable) else ""
         if error or self._unreadable:
-            self._mark_unreadable(f"{resource.kind}/{event.key}", error)
+            self._mark_unreadable(name := f"{resource.kind}/{event.key}", error)
+            self._unreadable_on.pop(name, None)
+            if isinstance(entry, _Unreadable) and entry.node:
+                self._unreadable_on[name] = entry.node
         if not error:
             buffer[event.key] = entry
             if entry is not None and resource.kind == "Pod":

@@ -65,10 +65,7 @@ class GangPlanner:
             found = self._inputs.build(
                 cache.input(), state, config=settings.config, scheduler_name=settings.scheduler_name
             )
-            jobs = {
-                job.key: self._prepare(_without_hami(job, state)) if job.pending else job
-                for job in found.jobs
-            }
+            jobs = {job.key: self._adjust(job, state) if job.pending else job for job in found.jobs}
             found = replace(found, jobs=tuple(jobs.values()))
             result = self.scheduler.run_cycle(found, state.tables, state.classifier, now_s=now_s)
         plans = self.fair_share.reservations.plans.values()
@@ -88,6 +85,14 @@ class GangPlanner:
     def is_recovering(self) -> bool:
         """Return whether a job is being restarted after a fault."""
         return any(each.faulty for each in self.scheduler.history.faults.values())
+
+    def _adjust(self, job: Job, state: ClusterState) -> Job:
+        job = self._prepare(_without_hami(job, state))
+        unknown = [
+            (frozenset({node}), f"{name} cannot be decoded and may hold devices")
+            for name, node in self._context.informers.unreadable_pods.items()
+        ]
+        return replace(job, excluded=(*job.excluded, *unknown)) if unknown and job.resource else job
 
     def _hold_unconfirmed(self, session: Session) -> None:
         for bind in self._unconfirmed:

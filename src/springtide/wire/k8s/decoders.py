@@ -4,6 +4,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.resource_names import is_extended_resource
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.wire.k8s import schema
@@ -23,3 +24,20 @@ def decode_node(data: bytes | msgspec.Raw, parts: DecodeCache) -> Node:
 def decode_pod(data: bytes | msgspec.Raw, parts: DecodeCache) -> Pod:
     """Decode a Pod without admission defaults, or raise MalformedObjectError."""
     return to_pod(decode_typed(data, _POD), parts)
+
+
+def node_of_device_pod(data: bytes | msgspec.Raw) -> str:
+    """Return the node of an unfinished pod with an extended resource, even if it is malformed."""
+    try:
+        pod = msgspec.json.decode(data)
+        spec, phase = pod["spec"], pod.get("status", {}).get("phase")
+        containers = [*spec["containers"], *spec.get("initContainers", ())]
+        names = [
+            name for each in containers for name in each.get("resources", {}).get("limits", ())
+        ]
+        holds_devices = phase not in {"Succeeded", "Failed"} and any(
+            map(is_extended_resource, names)
+        )
+        return str(spec["nodeName"]) if holds_devices else ""
+    except (msgspec.MsgspecError, LookupError, TypeError, AttributeError):
+        return ""

@@ -246,3 +246,19 @@ async def test_why_names_the_queue_or_the_preemption():
         "waiting for the evicted pods of default/low to leave a, b",
         f"queue small is limited to 4 {ASCEND_910} and uses 0; the job needs 8",
     }
+
+
+@pytest.mark.parametrize(("resource", "node"), [(ASCEND_910, None), ("memory", "a")])
+@in_virtual_time
+async def test_an_undecodable_pod_with_devices_closes_its_node_until_it_is_gone(resource, node):
+    objects = GangCluster("a")
+    objects.add_pod("odd", {resource: 8, "cpu": "much"}, spec={"nodeName": "a"})
+    live = LiveGangs(objects)
+    live.submit("job")
+
+    async with live.running():
+        before = live.placement()["job-0"]
+        live.store.delete(PLACES["Pod"], "default", "odd", {"gracePeriodSeconds": 0})
+        await sleep(3)
+
+    assert (before, live.placement()["job-0"]) == (node, "a")
