@@ -20,7 +20,10 @@ from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.state.policy_jobs import PolicyJobs, describe_waiting
 
-_NO_SCALE_UP: Final = "No nodes are added for it, because their place in the network is unknown"
+_NO_SCALE_UP: Final = (
+    "No nodes are added for it, because node groups do not say where in the network a new node "
+    "will be; free or add nodes where the job needs them, or use smaller blocks"
+)
 
 
 def plan_with_policies(
