@@ -33,6 +33,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     previous_node_ttl_s: float = 24 * 3600
     return_wait_s: float = 0
     return_hold_s: float = 0
+    starvation_s: float = 0
     partial_gang_s: float = 60
     reservation_s: float = 300
     grace_s: int = 900
@@ -121,6 +122,11 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     recovery: Recovery = Recovery()
     excluded: tuple[tuple[frozenset[str], str], ...] = ()
     error: str = ""
+
+    @property
+    def order(self) -> tuple[int, bool, str, str]:
+        """Return the sort key within a queue: by priority, then by age."""
+        return -self.priority, not self.created, self.created, self.key
 
 
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):

@@ -39,7 +39,7 @@ def pending_jobs(session: Session) -> list[Job]:
             session.waiting[job.key] = problem
         else:
             jobs.append(job)
-    jobs.sort(key=lambda job: (-job.priority, not job.created, job.created, job.key))
+    jobs.sort(key=lambda job: job.order)
     return _returning_first(session, jobs) if session.config.prefer_previous_node else jobs
 
 

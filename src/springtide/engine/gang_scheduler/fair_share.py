@@ -22,6 +22,7 @@ from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSe
 from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.starvation import hold_for_starved_gangs
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang_job import (
     Assignment,
@@ -58,6 +59,8 @@ class FairShare:
         cycle = _Cycle(session, self.reservations, self.evicts_for)
         cycle.allocate()
         cycle.make_room()
+        if session.config.starvation_s:
+            hold_for_starved_gangs(session)
         self.accounts = cycle.shares.accounts[1:]
 
 

@@ -389,19 +389,59 @@ def test_a_displaced_gang_takes_the_last_ranks_of_the_gang_evicted_after_it():
     assert sorted(cluster.nodes_of("small")) == ["n03", "n04"]
 
 
-def test_a_new_job_leaves_a_waiting_gang_the_node_that_it_would_take_instead_of_a_lost_one():
+@pytest.mark.parametrize(("is_waiting", "node"), [(False, "n04"), (True, "n03")])
+def test_a_new_job_leaves_a_displaced_gang_the_node_that_is_needed_last(is_waiting, node):
     cluster = cluster_of(5)
     cluster.add_job("gang", 3)
-    cluster.cycle()
+    for replicas in (1, 2):
+        cluster.add_job("serve", replicas, **ELASTIC)
+        cluster.cycle()
     cluster.delete_pods("gang")
-    for rank in (0, 1):
-        node = {"nodeSelector": {"kubernetes.io/hostname": f"n0{rank}"}}
-        cluster.add_job(f"busy{rank}", spec=node)
-    cluster.add_node("n05")
+    cluster.add_job("busy", 3)
     cluster.cycle()
-    cluster.add_job("gang", 5)
+    cluster.delete_pods("serve")
+    if is_waiting:
+        cluster.add_job("gang", 3)
     cluster.add_job("new")
 
     cluster.cycle()
 
-    assert cluster.nodes_of("new") == ["n05"]
+    assert cluster.nodes_of("new") == [node]
+
+
+@pytest.mark.parametrize(("timeout_s", "starts"), [(0, False), (3, True)])
+def test_a_stream_of_small_jobs_delays_a_gang_until_the_starvation_timeout(timeout_s, starts):
+    cluster = cluster_of(3)
+    cluster.config = replace(cluster.config, starvation_s=timeout_s)
+    for step in range(12):
+        cluster.delete_pods(f"small{step - 2}")
+        cluster.add_job(f"small{step}")
+        cluster.cycle()
+        cluster.add_job("gang", 3)
+
+    assert running(cluster, "gang") == 3 * starts
+
+
+@pytest.mark.parametrize(
+    ("size", "busy", "later", "is_held"),
+    [
+        (3, {}, {}, True),
+        (4, {}, {}, False),  # The gang never fits.
+        (3, {"spec": HIGH}, {}, False),
+        (3, {}, {"spec": HIGH}, False),
+        (3, {}, {"queue": "other"}, False),
+    ],
+)
+def test_a_starved_gang_holds_nodes_only_against_its_peers(size, busy, later, is_held):
+    cluster = cluster_of(3)
+    cluster.config = replace(cluster.config, starvation_s=1)
+    cluster.add_job("busy", **busy)
+    cluster.add_job("gang", size)
+    cluster.cycle()
+    cluster.cycle()
+    cluster.add_job("later", **later)
+
+    waiting = cluster.cycle().waiting
+
+    assert running(cluster, "later") == (not is_held)
+    assert not is_held or "the starved job default/gang" in waiting["default/later"].message
