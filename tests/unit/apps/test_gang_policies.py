@@ -55,6 +55,7 @@ def test_all_commands_name_the_unmet_constraint():
 
     assert (plan.is_satisfied, plan.fitting, plan.groups[0].size_after) == (False, (), 10)
     assert CONSTRAINT in plan.gangs[0].why
+    assert "free or add nodes where the job needs them" in plan.gangs[0].why
     assert not why.fits
     assert CONSTRAINT in why.pods[0].answer
     assert headroom.gangs[0].constraint == CONSTRAINT

@@ -60,11 +60,13 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Counts of pods, without background pods. A pod is rescheduled if its rank ran before.
 
     `pulls` and `pull_seconds` are those of rescheduled pods. `hit_rate` is 1 if there are none.
+    `occupied` counts the misses whose node was running a pod of the same or a higher priority.
     """
 
     hit_rate: float
     rescheduled: int
     returned: int
+    occupied: int
     evictions: int
     pulls: int
     pull_seconds: int

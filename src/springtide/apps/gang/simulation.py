@@ -163,6 +163,7 @@ class _Run:
             hit_rate=counts["returned"] / counts["rescheduled"] if counts["rescheduled"] else 1.0,
             rescheduled=counts["rescheduled"],
             returned=counts["returned"],
+            occupied=counts["occupied"],
             evictions=counts["evictions"],
             pulls=counts["pulls"],
             pull_seconds=round(counts["pulls"] * self._options.pull_s),
@@ -184,8 +185,18 @@ class _Run:
         for key, waiting in result.waiting.items():
             if jobs[key].tasks[0].pod.key in self._policies:
                 self._waiting[key] = waiting.message
+        highest = {
+            task.pod.node_name: job.priority
+            for job in sorted(gang_input.jobs, key=lambda job: job.priority)
+            for task in job.running
+            if task.count
+        }
         for each in result.assignments:
-            self._bind(jobs[each.job], each, gang_input, state)
+            job = jobs[each.job]
+            previous = self._last_node.get((job.key, each.task.rank))
+            if previous != each.node and previous in highest:
+                self._count(each.task.pod, occupied=highest[previous] >= job.priority)
+            self._bind(job, each, gang_input, state)
         for eviction in result.evictions:
             pod = eviction.task.pod
             self._count(pod, evictions=1)

@@ -112,7 +112,7 @@ def test_vnpus_reach_the_hit_rate(gang, churn, least):
 
 
 @pytest.mark.parametrize(
-    ("hold", "churn", "days", "least"), [("0s", 0, 3, 0.8), ("24h", 0.2, 2, 1)]
+    ("hold", "churn", "days", "least"), [("0s", 0, 3, 0.84), ("0s", 0.2, 3, 0.7), ("24h", 0.2, 2, 1)]
 )
 def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, hold, churn, days, least):
     config = tmp_path / "scheduler.yaml"
@@ -125,8 +125,10 @@ def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, hold, churn, da
     policies = json.loads(out)["policies"]
     assert (code, err, len(policies)) == (0, "", 5)
     for each in policies.values():
-        assert each["preferred"]["rescheduled"] > 20
-        assert each["preferred"]["hitRate"] >= least
+        totals = each["preferred"]
+        assert totals["rescheduled"] > 20
+        assert totals["hitRate"] >= least
+        assert churn or totals["returned"] + totals["occupied"] == totals["rescheduled"]
 
 
 @pytest.mark.parametrize(("cached", "pulls"), [(2, 0), (1, 6)])
@@ -137,6 +139,7 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
         "hitRate": 1,
         "rescheduled": 6,
         "returned": 6,
+        "occupied": 0,
         "evictions": 4,
         "pulls": pulls,
         "pullSeconds": 600 * pulls,
