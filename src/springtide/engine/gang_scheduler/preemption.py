@@ -131,9 +131,17 @@ class VictimSearch:
         order = self._order(job, reason)
         if not order:
             return
+        kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
+
+        def is_useful(victim: Victim) -> bool:
+            is_usable = any(not each.is_excluded(row) for row in victim.rows for each in kinds)
+            return is_usable and any(self._placed([victim]))
+
+        if (cheapest := next(filter(is_useful, order), None)) is None:
+            return
         rows = session.preference(job).rows
         size_max = max(
-            _RETURN_COST_FACTOR * next(iter(order)).cost.accelerators,
+            _RETURN_COST_FACTOR * cheapest.cost.accelerators,
             sum(each.count for each in job.pending),
         )
         # Pods that were placed in this cycle can still trade places with the pending ones.
@@ -145,11 +153,9 @@ class VictimSearch:
             if victim in order and victim.cost.accelerators <= size_max
         )
         on_previous = sorted(rows_held, key=lambda each: (each.cost, -rows_held[each]))
-        kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
         seen = set()
         for victim in merge(on_previous, order, key=lambda each: each.cost[:3]):
-            is_useful = any(not each.is_excluded(row) for row in victim.rows for each in kinds)
-            if is_useful and victim not in seen and any(self._placed([victim])):
+            if victim not in seen and is_useful(victim):
                 seen.add(victim)
                 yield victim
 

@@ -445,3 +445,18 @@ def test_a_starved_gang_holds_nodes_only_against_its_peers(size, busy, later, is
 
     assert running(cluster, "later") == (not is_held)
     assert not is_held or "the starved job default/gang" in waiting["default/later"].message
+
+
+def test_a_cheap_victim_in_another_pool_does_not_keep_a_preemptor_from_its_node():
+    cluster, spec = cluster_of(0), {"nodeSelector": {"pool": "a"}}
+    for index in range(5):
+        cluster.add_node(f"a{index}", labels={"pool": "a"})
+    cluster.add_node("b0")
+    cluster.add_job("large", 3, spec=spec)
+    cluster.add_job("small", 2, spec=spec)
+    cluster.add_job("tiny", chips=1)
+    cluster.cycle()
+    cluster.scheduler.cache.restore("high", {0: cluster.nodes_of("large")[0]}, touched_s=0)
+    cluster.add_job("high", spec=HIGH | spec)
+
+    assert evicted(cluster.cycle()) == ["large-0", "large-1", "large-2"]
