@@ -54,9 +54,7 @@ def skip_reason(step: Step) -> str:
         if pending & theirs.keys() & set(step.recorded.get("deletedPods", ())):
             return "the plugin places a pod that it has just deleted"
         if _is_split(step, job, theirs):
-            if job.running:
-                return "the plugin puts a replacement outside the super pod of its block"
-            return "the plugin splits a block of a hard job"
+            return f"the plugin splits a {'running' if job.running else 'new'} block of a hard job"
         if is_only_ours and job.running and "select super pod failed" in errors:
             return "the plugin needs free nodes for pods that are running"
         if _stayed(step, job, ours) > _stayed(step, job, theirs):

@@ -112,12 +112,17 @@ def test_vnpus_reach_the_hit_rate(gang, churn, least):
 
 
 @pytest.mark.parametrize(
-    ("hold", "churn", "days", "least"), [("0s", 0, 3, 0.84), ("0s", 0.2, 3, 0.7), ("24h", 0.2, 2, 1)]
+    ("setting", "churn", "days", "least"),
+    [
+        ("return-hold: 0s", 0, 3, 0.84),
+        ("starvation-timeout: 1h", 0.2, 3, 0.8),
+        ("return-hold: 24h", 0.2, 2, 1),
+    ],
 )
-def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, hold, churn, days, least):
+def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, setting, churn, days, least):
     config = tmp_path / "scheduler.yaml"
     text = (EXAMPLES / "tidal/scheduler.yaml").read_text()
-    config.write_text(text.replace("return-hold: 0s", f"return-hold: {hold}"))
+    config.write_text(text.replace("return-hold: 0s", setting))
     files = EXAMPLES / "tidal/cluster.yaml", config, Path(__file__).with_name("staggered")
 
     code, out, err = gang("simulate", *files, "--churn", churn, "--days", days, "-o", "json")
