@@ -51,10 +51,10 @@ def skip_reason(step: Step) -> str:
         is_only_ours = pending <= ours.keys() and pending.isdisjoint(theirs)
         if is_only_ours and job.labels.get("podgroup-sched-enable") == "true":
             return "the plugin never places a gang with the batch label"
-        if pending.intersection(step.recorded.get("deletedPods", ())):
-            return "the plugin deletes a replacement that is still pending"
+        if pending & theirs.keys() & set(step.recorded.get("deletedPods", ())):
+            return "the plugin places a pod that it has just deleted"
         if _is_split(step, job, theirs):
-            return "the plugin splits a block of a hard job"
+            return f"the plugin splits a {'running' if job.running else 'new'} block of a hard job"
         if is_only_ours and job.running and "select super pod failed" in errors:
             return "the plugin needs free nodes for pods that are running"
         if _stayed(step, job, ours) > _stayed(step, job, theirs):

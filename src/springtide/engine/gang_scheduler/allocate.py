@@ -39,7 +39,7 @@ def pending_jobs(session: Session) -> list[Job]:
             session.waiting[job.key] = problem
         else:
             jobs.append(job)
-    jobs.sort(key=lambda job: (-job.priority, not job.created, job.created, job.key))
+    jobs.sort(key=lambda job: job.order)
     return _returning_first(session, jobs) if session.config.prefer_previous_node else jobs
 
 
@@ -89,7 +89,7 @@ def allocate_job(
 
 def allocate_best(session: Session, job: Job, task: Task, scores: Float64) -> Assignment | None:
     """Assign a task to the row with the highest score that takes it."""
-    order = session.tie_order
+    order = session.wanted.order(job)
     scores = scores.take(order)
     while len(scores) and scores.item(best := scores.argmax()) > NO_FIT:
         if assignment := session.allocate(job, task, order.item(best)):

@@ -22,6 +22,7 @@ from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSe
 from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.starvation import hold_for_starved_gangs
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang_job import (
     Assignment,
@@ -58,6 +59,8 @@ class FairShare:
         cycle = _Cycle(session, self.reservations, self.evicts_for)
         cycle.allocate()
         cycle.make_room()
+        if session.config.starvation_s:
+            hold_for_starved_gangs(session)
         self.accounts = cycle.shares.accounts[1:]
 
 
@@ -101,6 +104,9 @@ class _Cycle:
         for job in self._in_order(jobs):
             if waiting := self._allocate(job):
                 session.waiting[job.key] = waiting
+                if job.minimum > 1 and session.preference(job).rows:
+                    lost = sum(not session.can_return(job, t) for t in job.pending if t.count)
+                    session.wanted.claim_substitutes(session.candidates(job, job.pending[-1]), lost)
 
     def make_room(self) -> None:
         session, reservations = self._session, self._reservations
