@@ -49,6 +49,11 @@ nvidia:
   resourceCoreName: nvidia.com/gpucores
   defaultGPUNum: 1
 """
+NO_SUCCESS_EVENTS: Final = """
+apiVersion: springtide.io/v1alpha1
+kind: ExtenderConfiguration
+successEvents: false
+"""
 IDLE_CPU_S: Final = 0.015
 PLAIN: Final = "no devices"
 LIMIT_S: Final = 300.0
@@ -72,6 +77,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     policy: str = "spread"
     executable: str = CURRENT
     is_hami: bool = False
+    records_success: bool = True
 
     @property
     def name(self) -> str:
@@ -127,6 +133,11 @@ def compare(situation: Scenario) -> Iterator[Figure]:
             name = f"{situation.name}, {what} vs {label}"
             how = f"{value(ours):.1f} / {value(theirs):.1f} {unit} in the same run"
             yield Figure(name, value(ours) / value(theirs), "times", how)
+        if label == "baseline":
+            quiet = run(replace(situation, records_success=False))
+            ratio = quiet.cpu_s[EXTENDER] / theirs.cpu_s[EXTENDER]
+            how = "with successEvents: false"
+            yield Figure(f"{situation.name}, CPU without events vs baseline", ratio, "times", how)
 
 
 def figures(situation: Scenario, seen: ScenarioResult) -> Iterator[Figure]:
@@ -182,6 +193,9 @@ def _extender(
     """Run the scenario's extender; yield its process and metrics port."""
     policy = "spread" if situation.policy == PLAIN else situation.policy
     options, log = [f"--node-scheduler-policy={policy}"], folder / "extender.log"
+    if not situation.records_success:
+        (folder / "extender.yaml").write_text(NO_SUCCESS_EVENTS)
+        options.append(f"--config={folder / 'extender.yaml'}")
     if not situation.is_hami:
         with extender_process.extender(
             plane, port, log, options=options, executable=situation.executable
