@@ -39,6 +39,7 @@ from springtide.edge.kube.informer import (
     WATCH_S_MIN,
 )
 from springtide.edge.kube.pagination import RESTARTS_MAX
+from springtide.edge.timeouts import SLACK_S_MAX
 from springtide.wire.k8s.api_resources import ApiResource
 from tests.support.fakes.clock import FirstRng
 from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
@@ -319,7 +320,7 @@ def test_a_silent_connection_is_taken_for_dead() -> None:
 
         assert isinstance(interrupted, Interrupted)
         assert isinstance(interrupted.fault, WatchStalledError)
-        assert when_s == begun_s + SILENCE_S_MAX
+        assert when_s == begun_s + SILENCE_S_MAX + SLACK_S_MAX
         assert isinstance(told[-1], Added)
 
     played(pods, play)
