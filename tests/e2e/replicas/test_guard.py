@@ -186,6 +186,11 @@ def test_what_is_drained_may_go_and_doubt_keeps_the_rest(
     raised = kubectl("nobody", *words, "--replicas=20")
     api.fails_with = None
     export(api, "chat", 12, INDICES)
+    # Other tests share this guard, so wait until it has recovered.
+    eventually(
+        lambda: kubectl("nobody", *words, "--replicas=11").stderr,
+        lambda error: "replica 12 still holds state" in error,
+    )
 
     assert drained.stderr == ""
     assert "replica 10 still holds state" in below.stderr
