@@ -17,6 +17,7 @@ from springtide.base.resource_names import CPU
 from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
 from springtide.model.columns import Float64, Int32, Int64, Rows, grow_array, sorted_unique
+from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
 from springtide.policies.fragmentation.device_states import NO_DEVICE
 from springtide.policies.fragmentation.device_utility import DeviceUtility, Float32
@@ -74,9 +75,9 @@ class NodeUtility:
         scaled = weights * scarcity
         return np.concatenate([scaled, (PARTS - 1) * scaled, [-PARTS * weights.sum()]])
 
-    def follow(self) -> None:
+    def follow(self, columns: DeviceColumns) -> None:
         """Apply the ledger's changes since the last call."""
-        ledger, columns = self._ledger, self._columns
+        ledger, self._columns = self._ledger, columns
         seen, self._position = self._position, ledger.changes.position
         if seen == self._position:
             return
@@ -127,6 +128,8 @@ class NodeUtility:
 
     def _update_arrays(self) -> None:
         """Recompute the array entries of the rows that have changed."""
+        if not self._stale:
+            return
         rows = np.fromiter(self._stale, np.intp)
         devices = [self._devices.get(row) or self._read_devices(row) for row in self._stale]
         self._stale.clear()
@@ -145,8 +148,7 @@ class NodeUtility:
 
     def evaluate(self, rows: Rows, ask: PodDeviceRequest | None, free: Float32) -> Float64:
         """Return `gained` for placing a request on each row, scoring identical idle nodes once."""
-        if self._stale:
-            self._update_arrays()
+        self._update_arrays()
         keys = self._groups.take(rows) << 32 | free[0].view(np.uint32)
         distinct = sorted_unique(keys)
         inverse = distinct.searchsorted(keys)
@@ -158,6 +160,7 @@ class NodeUtility:
 
     def amounts(self, rows: Rows, ask: PodDeviceRequest | None) -> Float32:
         """Return node amounts before [0] and after [1] allocating the best devices."""
+        self._update_arrays()
         found: Float32 = self._amounts.take((rows, rows), axis=0)
         if ask is None:
             return found

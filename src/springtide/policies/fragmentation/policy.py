@@ -129,14 +129,14 @@ class FragmentationPolicy:
         if ledger is not self._ledger:
             self._worths.clear()
             self._ledger = ledger
-        for family in ledger.devices:
+        for family, columns in ledger.devices.items():
             node_utility = self._worths.get(family)
             if node_utility is None:
                 utility = self._useful_of(family)
                 node_utility = self._worths[family] = NodeUtility(
                     utility, self._shapes.picked, ledger
                 )
-            node_utility.follow()
+            node_utility.follow(columns)
             known = self._weights.setdefault(family, node_utility.weights)
             if known is not node_utility.weights:
                 self._weights[family] = node_utility.weights

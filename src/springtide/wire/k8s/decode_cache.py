@@ -90,11 +90,14 @@ class DecodeCache:
     def known_spec(self, key: Hashable) -> PodSpec | None:
         return self._specs_by_parts.get(key)
 
-    def intern_spec(self, key: Hashable, spec: PodSpec) -> PodSpec:
-        """Cache a spec under this key, and return the instance that all equal specs share."""
-        found = self._specs.get(spec, spec)
-        _cache_put(self._specs, spec, found)
-        _cache_put(self._specs_by_parts, key, found)
+    def spec(self, key: Hashable, make: Callable[[], PodSpec]) -> PodSpec:
+        """Return the interned spec for this key, calling `make` on a miss."""
+        found = self._specs_by_parts.get(key)
+        if found is None:
+            result = make()
+            found = self._specs.get(result, result)
+            _cache_put(self._specs, result, found)
+            _cache_put(self._specs_by_parts, key, found)
         return found
 
     def preferences(self, key: Hashable, make: Callable[[], Preferences]) -> Preferences:

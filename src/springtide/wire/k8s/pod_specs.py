@@ -5,6 +5,7 @@ applies API server defaults: host ports for `hostNetwork` pods, and requests fro
 """
 
 from collections.abc import Hashable, Iterable
+from functools import partial
 from operator import attrgetter
 from typing import Final
 
@@ -46,11 +47,14 @@ def to_spec(
 ) -> PodSpec:
     """Return the interned model spec, or raise MalformedObjectError."""
     key = _key(read, is_manifest=is_manifest)
-    spec = parts.known_spec(key)
-    if spec is None:
-        made = _SpecConverter(read, parts, path=path, is_manifest=is_manifest).spec()
-        spec = parts.intern_spec(key, apply_request_defaults(made) if is_manifest else made)
-    return spec
+    return parts.known_spec(key) or parts.spec(
+        key, partial(_convert, read, parts, path=path, is_manifest=is_manifest)
+    )
+
+
+def _convert(read: schema.PodSpec, parts: DecodeCache, *, path: str, is_manifest: bool) -> PodSpec:
+    spec = _SpecConverter(read, parts, path=path, is_manifest=is_manifest).spec()
+    return apply_request_defaults(spec) if is_manifest else spec
 
 
 def _key(read: schema.PodSpec, *, is_manifest: bool) -> Hashable:
