@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.metrics import set_all
 from springtide.apps.autoscaler.simulation import Simulation
+from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, ObjectRef
 from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
 from springtide.model.config_map import ConfigMap
@@ -144,7 +145,7 @@ class StatusPublisher:
 
     def _with_times(self, status: AutoscalerStatus, now_s: float) -> AutoscalerStatus:
         now = datetime.fromtimestamp(now_s, UTC)
-        stamp = f"{now:%Y-%m-%dT%H:%M:%SZ}"
+        stamp = format_timestamp(now_s)
         known, self._transitions = self._transitions, {}
         scopes = []
         for scope in (status.cluster_wide, *status.node_groups):

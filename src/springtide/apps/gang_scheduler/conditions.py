@@ -11,7 +11,8 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
-from springtide.apps.gang_scheduler.state_store import MESSAGE_CHARS_MAX, timestamp
+from springtide.apps.gang_scheduler.state_store import MESSAGE_CHARS_MAX
+from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import NotFoundError, NotServedError, ObjectRef, TypedResource
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.gang_job import Job, Waiting, WaitReason
@@ -91,7 +92,7 @@ async def _update(context: GangContext, target: ObjectRef, status: Status) -> bo
     for each in status.get("conditions", ()):
         before = conditions.get(each["type"], {})
         if before.get("status") != each["status"]:
-            before = {"lastTransitionTime": timestamp(context.calendar.unix_s())}
+            before = {"lastTransitionTime": format_timestamp(context.calendar.unix_s())}
         conditions[each["type"]] = before | each
     if conditions:
         status = status | {"conditions": list(conditions.values())}

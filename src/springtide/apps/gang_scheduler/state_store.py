@@ -2,7 +2,6 @@
 
 import math
 from collections import Counter
-from datetime import UTC, datetime
 from itertools import islice
 from typing import Final
 
@@ -11,6 +10,7 @@ from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.planner import Decisions
+from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, ClusterError, NotFoundError, ObjectRef
 from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.model.config_map import ConfigMap
@@ -31,11 +31,6 @@ INTERVAL_S: Final = 2.0
 HEARTBEAT_S: Final = 60.0
 MESSAGE_CHARS_MAX: Final = 1000
 _PROBLEMS_MAX: Final = 50
-
-
-def timestamp(unix_s: float) -> str:
-    """Return a time in the format of the Kubernetes API."""
-    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 class StateStore:
@@ -78,7 +73,7 @@ class StateStore:
             self._export(status, decisions)
             if status != self._status or now_s >= self._stamped_s + HEARTBEAT_S:
                 self._status, self._stamped_s = status, now_s
-                stamped = replace(status, time=timestamp(context.calendar.unix_s()))
+                stamped = replace(status, time=format_timestamp(context.calendar.unix_s()))
                 self._wanted[STATUS_KEY] = msgspec.json.encode(stamped).decode()
             if context.settings.persists_cache:
                 self._wanted[CACHE_KEY] = encode_cache(self._cache.committed, self._cache.touched)
